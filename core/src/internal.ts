@@ -207,7 +207,7 @@ export {
 export { storedBatchWarnings } from './topics/batch-limits.ts';
 export type { ChangedSetting } from './topics/changed-settings.ts';
 export { droppedSegments } from './topics/dropped-segments.ts';
-export { getTopicHold as holdOn, Holds, holdAnnotations } from './topics/hold.ts';
+export { getTopicHold as holdOn, Holds, holdAnnotations, readerHoldAnnotation, readerHoldsOn } from './topics/hold.ts';
 export { DROPPED_SEGMENTS, usersOfInstance } from './topics/instance-users.ts';
 export {
   ALL_INTERNAL_TOPICS,

@@ -2,9 +2,13 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Queues } from '@robustmq/broker-common';
 import { Pace, silentLogger, systemClock } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal';
 import { connect } from 'amqplib';
+import { Kafka } from 'kafkajs';
 import { afterAll, expect, test, vi } from 'vitest';
+import { applyRetention } from '../../core/src/shard/retention.ts';
 import { firstSorted } from '../src/features/queues/first-sorted.ts';
 import { LocalQueues } from '../src/features/queues/local-queues.ts';
 import { QueueSampler } from '../src/features/queues/sampler.ts';
@@ -142,6 +146,63 @@ test('a RocketMQ group that commits offsets has a backlog', async () => {
   expect(await commitOffset(portOf(node, 'rocketmq-remoting'), 'pullers', 'orders', 4)).toBe(0);
   await expectQueue('rocketmq-pull', 'pullers', { ready: 2, consumers: 0, actions: ['peek'] });
   expect(await peek('rocketmq-pull', 'pullers')).toEqual(['m4 0', 'm5 0']);
+});
+
+test('a backlog has no markers or aborted records, covers uncommitted shards, and a poller is a consumer', async () => {
+  await api('topics', { name: 'paid', settings: { shards: 2 } });
+  for (let polls = 0; polls < 2; polls++) await api('queues/payers/receive', { topic: 'paid' });
+  await commitOffset(portOf(node, 'rocketmq-remoting'), 'auditors', 'paid', 0);
+  const kafka = new Kafka({ brokers: [`127.0.0.1:${portOf(node, 'kafka')}`], logLevel: 0 });
+  const producer = kafka.producer({ transactionalId: 'pay' });
+  await producer.connect();
+  for (const end of ['commit', 'abort', 'commit']) {
+    const transaction = await producer.transaction();
+    await transaction.send({ topic: 'paid', messages: [0, 1].map((partition) => ({ partition, value: end })) });
+    await transaction[end]();
+  }
+  await producer.disconnect();
+  await expectQueue('share', 'payers', { ready: 4, consumers: 1, totals: { published: 12 } });
+  await expectQueue('rocketmq-pull', 'auditors', { ready: 4 });
+  expect(await receive('payers', 'paid', 99)).toHaveLength(4);
+});
+
+test('the node warns before retention overtakes a queue, and a hold keeps what is unfinished', async () => {
+  await api('topics', { name: 'brief', settings: { shards: 1 } });
+  const shard = node.storage.shard(node.storage.topic('brief'), 0);
+  for (let segments = 0; segments < 3; segments++) await write('brief', 2).then(() => shard.log.rollNow());
+  const receipts = (await receive('slow', 'brief', 2)).map(({ receipt }) => receipt);
+  const check = async (bytes) => {
+    await node.storage.alterTopic('brief', { retention: { bytes } });
+    await applyRetention(shard.log);
+    await servicesOf(node.storage).get(Queues).retention.round();
+    await applyRetention(shard.log);
+    const isWarned = /BACKLOG_NEAR_RETENTION/.test(await (await fetch(`${urlOf(node)}/readyz`)).text());
+    return [isWarned, (await shard.offsets()).logStart];
+  };
+  const [{ bytes }] = await shard.segments();
+  expect(await check(9 * bytes)).toEqual([false, 0]);
+  expect(await check(3 * bytes)).toEqual([true, 0]);
+  expect((await command(['queue', 'set', 'slow', '--hold', 'true'], { node })).out).toContain('hold');
+  expect(await check(1)).toEqual([false, 0]);
+  expect(await api('topics/brief')).toMatchObject({ heldBy: 'queue "slow"' });
+  await api('queues/slow/settle', { receipts });
+  expect(await check(1)).toEqual([false, 2]);
+  expect((await receive('slow', 'brief', 1))[0]).toMatchObject({ offset: 2 });
+  await api('queues/slow', undefined, 'DELETE');
+  expect(await check(1)).toEqual([false, 4]);
+});
+
+test('retries that are due take turns with new messages', async () => {
+  await api('topics', { name: 'flaky', settings: { shards: 1 } });
+  const rounds = [];
+  for (let at = 0; at < 3; at++) rounds.push(await write('flaky', 1000).then(() => receive('turns', 'flaky', 1000)));
+  for (const messages of rounds)
+    await api('queues/turns/settle', { receipts: messages.map(({ receipt }) => receipt), outcome: 'release' });
+  await write('flaky', 1);
+  const offsets = [];
+  for (let at = 0; at < 4; at++)
+    offsets.push((await api('queues/turns/receive', { topic: 'flaky' })).messages[0].offset);
+  expect(offsets).toEqual([0, 3000, 1, 2]);
 });
 
 test('queue ls shows every kind, and its JSON is unchanged without --kind', async () => {

@@ -96,3 +96,34 @@ test(
       }
     }),
 );
+
+test('20,000 messages that wait for a retry hold back no others after a failover', { timeout: 240_000 }, () =>
+  inFolder(async (folder) => {
+    const nodes = new ClusterNodes({ folder, sets: [] });
+    try {
+      await nodes.begin();
+      const first = at(nodes.portsOf(1));
+      await first.api('topics', { name: 'jobs', settings: { shards: 1 } });
+      for (let round = 0; round < 20; round++) await first.write('jobs', 1000);
+      await expect
+        .poll(() => first.api('queues/workers', { from: 'earliest' }, 'PATCH'), POLL_OPTIONS)
+        .toHaveProperty('settings');
+      for (let failed = 0; failed < 20_000; ) {
+        const receipts = (await first.receive('workers', 'jobs', 1000)).map(({ receipt }) => receipt);
+        const settlement = { receipts, outcome: 'release', delayMs: 3_600_000 };
+        expect(await first.api('queues/workers/settle', settlement)).toEqual({ notHeld: [] });
+        failed += receipts.length;
+      }
+      await first.write('jobs', 1);
+      const { node } = await first.queue('share', 'workers');
+      await nodes.node(node).kill();
+      const other = at(nodes.portsOf(nodes.others(node)[0]));
+      await expect
+        .poll(() => other.api('queues/workers'), POLL_OPTIONS)
+        .toMatchObject({ positions: [{ taken: 20_000, backlog: 20_001 }] });
+      expect(await other.receive('workers', 'jobs', 9)).toMatchObject([{ offset: 20_000, deliveries: 1 }]);
+    } finally {
+      await nodes.kill();
+    }
+  }),
+);

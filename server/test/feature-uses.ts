@@ -77,6 +77,15 @@ export const USES = {
     password_hash: Buffer.alloc(36, 1).toString('base64'),
     hashing_algorithm: 'rabbit_password_hashing_sha256',
   }),
+  'reader-holds': {
+    listed: 'queue "keeper"',
+    async begin({ run }) {
+      await run('queue set keeper --hold true');
+      await run('topic create kept');
+      await run('queue reset keeper --topic kept --to earliest');
+      return () => run('queue set keeper --hold false');
+    },
+  },
   'rule-exclusions': byCommands(
     'rule *!secret-* of app',
     'acl add allow app read topic *!secret-*',

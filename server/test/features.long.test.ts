@@ -5,6 +5,7 @@ import { changeUsedFeatures, FEATURES, nodeCodec, readUsedFeatures } from '@robu
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { mirrorOn } from '../../core/test/mirror/source-log.ts';
+import { backlogsAt } from './backlogs.ts';
 import { errorOf, run, withNodes } from './engine-nodes.ts';
 import { FEATURE_SETS, USES } from './feature-uses.ts';
 import { command, portOf, urlOf } from './node-fixture.ts';
@@ -48,6 +49,7 @@ test('every feature is tried', () => {
   const tried = [
     ...Object.keys(ALL_USES),
     'disposable',
+    'large-queues',
     'machines',
     'mqtt-presence',
     ...Object.keys(USES.tables.implies),
@@ -56,6 +58,24 @@ test('every feature is tried', () => {
     'trims-in-place',
   ];
   expect(tried.sort()).toEqual(Object.keys(FEATURES).sort());
+});
+
+test('a queue passes 2,000 unfinished messages only without older nodes, and then blocks a rollback', () => {
+  const meta = new MemoryMeta();
+  return withNodes(meta, async ({ start }) => {
+    const node = await start(1);
+    const { api, write, receive } = backlogsAt(urlOf(node));
+    await putNode(meta, { state: 'down' });
+    await api('topics', { name: 'jobs', settings: { shards: 1 } });
+    for (const count of [1000, 1000, 1]) await write('jobs', count);
+    for (const count of [1000, 1000]) expect(await receive('q', 'jobs', count)).toHaveLength(count);
+    expect(await api('queues/q/receive', { topic: 'jobs', waitMs: 300 })).toMatchObject({ messages: [] });
+    await putNode(meta, { state: 'removed' });
+    expect(await receive('q', 'jobs', 9)).toHaveLength(1);
+    expect(await blockersOf(node, '0.1.1', '--clear')).toEqual({ 'large-queues': ['queue q'] });
+    await api('queues/q', undefined, 'DELETE');
+    expect(await blockersOf(node, '0.1.1', '--clear')).toEqual({});
+  });
 });
 
 test.each(Object.entries(ALL_USES))(

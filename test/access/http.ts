@@ -280,6 +280,12 @@ const queues = [
     audit: '"maxDeliveries":7',
     effect: (a) => a.exists(`queues/${a.group}`),
   }),
+  route('PATCH /api/v1/queues/{name}', ['alter-configs group', 'alter cluster'], {
+    params: group,
+    body: { hold: true },
+    audit: '"hold":true',
+    effect: (a) => a.exists(`queues/${a.group}`),
+  }),
   route('DELETE /api/v1/queues/{name}', ['delete group'], {
     prepare: createQueue,
     params: group,

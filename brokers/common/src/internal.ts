@@ -28,6 +28,7 @@ export { DELAY_HEADERS, type IntakeRequest, parseIntakeRequest, parseIsoTime } f
 export { FirstKeys } from './first-keys.ts';
 export { EMPTY_MAP, EMPTY_SET, type LazyMap, type LazySet, withEntry, withMember } from './lazy-collections.ts';
 export { readHeaderAt, readSkippingTrimmed } from './log/read-shard.ts';
+export { type Reader, setReaderHolds } from './log/reader-hold.ts';
 export { RecordReader } from './log/records-in.ts';
 export { shardKey } from './log/shard-key.ts';
 export { type Candidates, MAX_CANDIDATES, type Query } from './log-index/candidates.ts';
@@ -65,7 +66,8 @@ export { loadTlsFiles, type TlsFiles, type TlsWatch } from './net/tls-files.ts';
 export { deadLetterAuthorAnnotation } from './queue/dead-letter-author.ts';
 export { firstRecords, mergeByAge, peekShards } from './queue/peek.ts';
 export { type QueueContents, QueueLookup } from './queue/queue-lookup.ts';
-export { unknownQueue } from './queue/queues.ts';
+export { largeQueuesOf, retentionWarningsOf, unknownQueue } from './queue/queues.ts';
+export { retentionWarning } from './queue/retention-warning.ts';
 export { checkQueueChanges } from './queue/settings.ts';
 export { newQueueCounters, type QueueCounters } from './queue/totals.ts';
 export { type BacklogCount, WINDOW_SIZE } from './queue/window.ts';

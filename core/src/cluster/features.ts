@@ -32,11 +32,13 @@ export type Feature =
   | 'archive-within'
   | 'consumer-protocol'
   | 'disposable'
+  | 'large-queues'
   | 'machines'
   | 'mirrors'
   | 'mqtt-only-rules'
   | 'mqtt-presence'
   | 'password-hashes'
+  | 'reader-holds'
   | 'rule-exclusions'
   | 'split-values'
   | 'standard-manifests'
@@ -110,6 +112,12 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     toClear:
       'Give another node the role `broker`, stop the disposable brokers, and wait until `cluster status` no longer lists them',
   },
+  'large-queues': {
+    since: '0.1.2',
+    what: 'queues with over 2,000 unfinished messages in a shard',
+    risk: 'It delivers no new messages there, and cannot store the change when many of them time out together',
+    toClear: 'Let the consumers finish those messages, or run `queue reset`',
+  },
   machines: {
     since: 'a633bc55',
     what: 'node.machine',
@@ -141,6 +149,12 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     what: 'imported passwords',
     risk: "It refuses these users' logins, and drops the password when it changes the user",
     toClear: 'Give each imported user a new password with `user alter NAME --password-file FILE`, or delete the user',
+  },
+  'reader-holds': {
+    since: '0.1.2',
+    what: 'holds of queues and bridges',
+    risk: 'Retention deletes records that they have not finished',
+    toClear: 'Run `queue set NAME --hold false` for each queue, and restart each bridge without `hold`',
   },
   'rule-exclusions': {
     since: 'a633bc55',

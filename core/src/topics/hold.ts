@@ -2,6 +2,8 @@ import type { Shard, StorageAdapter, Topic, TopicSettings } from '../adapter.ts'
 import { TABLE_HOLD, tableSettingsOf } from '../tables/settings.ts';
 
 const ANNOTATION = 'robust.hold';
+/** Followed by a reader's id. Any number of readers can have such a hold, since it gives no claim on the topic. */
+const READER_PREFIX = 'robust.reader-hold.';
 
 /**
  * Protects the records that a reader still needs. Retention, compaction and expiry do not remove them, whatever the
@@ -47,7 +49,9 @@ export class Holds {
   }
 
   on(topic: Topic): TopicHold[] {
-    return [getTopicHold(topic), tableSettingsOf(topic.settings) && TABLE_HOLD].filter((hold) => hold !== undefined);
+    return [getTopicHold(topic), tableSettingsOf(topic.settings) && TABLE_HOLD, ...readerHoldsOn(topic)].filter(
+      (hold) => hold !== undefined,
+    );
   }
 
   /** The first offset that is held. 0 for a hold with a retention, whose extent only the shard's log knows. */
@@ -84,4 +88,15 @@ export function getTopicHold({ annotations }: Pick<Topic, 'annotations'>): Topic
 /** Returns the annotations that set a hold, or that release it if `hold` is undefined. */
 export function holdAnnotations(hold: TopicHold | undefined): Readonly<Record<string, string | null>> {
   return { [ANNOTATION]: hold === undefined ? null : JSON.stringify(hold) };
+}
+
+/** The holds of queues and bridges. */
+export function readerHoldsOn({ annotations = {} }: Pick<Topic, 'annotations'>): TopicHold[] {
+  return Object.entries(annotations).flatMap(([name, text]) =>
+    name.startsWith(READER_PREFIX) ? JSON.parse(text) : [],
+  );
+}
+
+export function readerHoldAnnotation(readerId: string): string {
+  return READER_PREFIX + readerId;
 }

@@ -14,7 +14,14 @@ interface Commands {
   alter: [{ readonly changes: QueueChanges }, QueueSettings | 'full'];
   /** Sets the queue's start offsets in a topic, unless they are already set. */
   begin: [{ readonly topicId: string; readonly starts: readonly number[] }, 'done' | 'full'];
-  look: [{ readonly sources: readonly Source[]; readonly consumer?: string | undefined }, Outlook];
+  look: [
+    {
+      readonly sources: readonly Source[];
+      readonly consumer?: string | undefined;
+      readonly poller?: string | undefined;
+    },
+    Outlook,
+  ];
   take: [TakeRequest, { readonly taken: readonly Taken[]; readonly expired: number }];
   /** Applies a consumer's outcomes to its messages. Returns the offsets that the consumer does not hold. */
   settle: [Source & { readonly consumer: string; readonly settlements: readonly Settlement[] }, readonly number[]];
@@ -47,7 +54,7 @@ interface Commands {
   leave: [{ readonly member: string }, null];
   describe: [object, QueueDetails | null];
   /** Lists all queues of a shard. */
-  list: [object, readonly QueueSummary[]];
+  list: [{ readonly onlyLarge?: boolean }, readonly QueueSummary[]];
   /**
    * The figures of one queue, or of the shard's queues if `queue` is empty. Undefined stands for other state. This
    * command and the next are never sent to another node, which may run an earlier release.
@@ -150,6 +157,8 @@ export interface HandleRequest extends Source {
 export type HeartbeatResult = Member['topics'] | 'unknown' | 'full';
 
 export interface QueueSummary {
+  /** @internal Confirms the filter of the request, which earlier releases ignore. */
+  readonly isLarge?: true;
   readonly name: string;
   readonly members: number;
 }
@@ -158,9 +167,15 @@ export interface QueueFigures {
   readonly name: string;
   readonly hasOwnDeadLetterTopic: boolean;
   readonly members: number;
+  /** @internal */
+  readonly pollers: number;
+  /** @internal */
+  readonly hasHold: boolean;
   readonly totals: QueueTotals;
   readonly shards: readonly (Source & {
     readonly next: number;
+    /** @internal */
+    readonly floor: number;
     /** @internal The number of messages below `next` that are available for delivery. */
     readonly available: number;
     /** The first messages below `next` that are available for delivery. */

@@ -1,10 +1,10 @@
 import { RobustError, type Shard, type Topic } from '@robustmq/core';
 import type { Publish } from '../state/machine.ts';
 import { type Ask, idOf, type Resumed } from './commands.ts';
+import { PAGE } from './entries.ts';
 import { sourceOf } from './receive.ts';
 import type { DispatcherEpoch } from './records.ts';
 import type { Advance } from './window.ts';
-import { PAGE } from './entries.ts';
 
 /**
  * Maximum pages that one `advance` or `forward` command may change, so that its step stays within the record limit and

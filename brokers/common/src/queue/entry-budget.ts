@@ -1,20 +1,26 @@
-import type { Queue, QueueState } from './queue-state.ts';
+import type { QueueState, QueueWindow } from './queue-state.ts';
 import { WINDOW_SIZE } from './window.ts';
 
-export const MAX_SHARED_ENTRIES = 1_000_000;
+const MAX_SHARED_ENTRIES = 1_000_000;
 
 /** Bounds the memory of the entries that a node's windows have beyond {@link WINDOW_SIZE} each. */
 export class EntryBudget {
   /** The shards of `__queues` that this node serves. */
   readonly states: Set<QueueState> = new Set();
   readonly #limit: number;
+  readonly #isAllowed: () => boolean;
 
-  constructor(limit: number = MAX_SHARED_ENTRIES) {
+  /** `isAllowed` is asked only when a window needs the budget. */
+  constructor(isAllowed: () => boolean, limit: number = MAX_SHARED_ENTRIES) {
+    this.#isAllowed = isAllowed;
     this.#limit = limit;
   }
 
-  /** A queue can use half of what the others leave, so that it never takes all. */
-  spareFor(queue: Queue): number {
+  /** The entries that a window can add now. A queue can use half of what the others leave, so it never takes all. */
+  roomIn({ queue, size }: QueueWindow): number {
+    if (size < WINDOW_SIZE) return WINDOW_SIZE - size;
+    // a larger window was allowed under an earlier owner
+    if (!this.#isAllowed() && size === WINDOW_SIZE) return 0;
     let left = this.#limit;
     let own = 0;
     for (const { large } of this.states)
@@ -22,6 +28,6 @@ export class EntryBudget {
         if (window.queue === queue) own += window.size - WINDOW_SIZE;
         else left -= window.size - WINDOW_SIZE;
       }
-    return Math.floor(left / 2) - own;
+    return Math.max(0, Math.floor(left / 2) - own);
   }
 }

@@ -62,6 +62,12 @@ export function heartbeat(state: QueueState, command: CommandOf<'heartbeat'>, no
   return answer(command, topics, records);
 }
 
+export function notePoller(queue: Queue | undefined, id: string, now: number): void {
+  const pollers = queue?.pollers(now);
+  pollers?.delete(id);
+  if (pollers !== undefined && pollers.size < MAX_MEMBERS) pollers.set(id, { until: now + SESSION_TIMEOUT_MS });
+}
+
 export function describe(state: QueueState, command: CommandOf<'describe'>, now: number): Step<Answer> {
   const queue = state.queues.get(command.queue);
   if (queue?.own === undefined) return answer(command, null);
@@ -84,10 +90,15 @@ export function sourcesOf(queue: Queue): Source[] {
 }
 
 export function list(state: QueueState, command: CommandOf<'list'>, now: number): Step<Answer> {
-  const queues = [...state.queues.values()].filter(({ id, own }) => own !== undefined && partsOf(id).kind === 'queue');
+  const all = command.onlyLarge ? new Set([...state.large].map(({ queue }) => queue)) : state.queues.values();
+  const queues = [...all].filter(({ id, own }) => own !== undefined && partsOf(id).kind === 'queue');
   return answer(
     command,
-    queues.map((queue) => ({ name: partsOf(queue.id).name, members: queue.members(now).size })),
+    queues.map((queue) => ({
+      ...(command.onlyLarge && { isLarge: true as const }),
+      name: partsOf(queue.id).name,
+      members: queue.members(now).size,
+    })),
   );
 }
 

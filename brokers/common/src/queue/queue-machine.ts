@@ -20,6 +20,7 @@ import {
   heartbeat,
   isFull,
   list,
+  notePoller,
   reset,
   topics,
 } from './manage.ts';
@@ -87,12 +88,13 @@ function handle(state: QueueState, command: QueueCommand, now: number, env: Queu
   const queue = state.queues.get(command.queue);
   switch (command.type) {
     case 'look':
+      if (command.poller !== undefined) notePoller(queue, command.poller, now);
       return answer(command, statusOf(state, command, env.budget));
     case 'take': {
       if (queue?.starts.has(command.topicId) !== true) return answer(command, { taken: [], expired: 0 });
       const window = queue.window(command);
       const until = now + (command.visibilityMs ?? queue.settings.visibilityMs);
-      const result = window.take(command.stretch, { ...command, until, spare: env.budget.spareFor(queue) });
+      const result = window.take(command.stretch, { ...command, until, room: env.budget.roomIn(window) });
       queue.counters.delivered += result.taken.length;
       for (const { deliveries } of result.taken) if (deliveries > 1) queue.counters.redelivered++;
       queue.counters.dropped += result.expired;
@@ -173,16 +175,21 @@ function handle(state: QueueState, command: QueueCommand, now: number, env: Queu
   }
 }
 
-function statusOf(state: QueueState, { queue: id, sources, consumer }: CommandOf<'look'>, budget: EntryBudget): Outlook {
+function statusOf(
+  state: QueueState,
+  { queue: id, sources, consumer = '' }: CommandOf<'look'>,
+  budget: EntryBudget,
+): Outlook {
   const queue = state.queues.get(id);
-  const spare = queue === undefined ? 0 : budget.spareFor(queue);
   const windows = sources.map((source) => {
     if (queue?.starts.has(source.topicId) !== true) return null;
     const window = queue.find(source);
     const next = window?.next ?? queue.startOf(source);
     if (window === undefined) return { wanted: next, next, isBusy: false };
-    const wanted = window.wanted(spare, consumer) ?? null;
-    return { wanted, next, isBusy: window.size > 0, ...(wanted !== null && window.prefersNew(spare) && { prefersNew: true }) };
+    if (!window.mayTake(consumer)) return { wanted: null, next, isBusy: true };
+    const hasRoom = budget.roomIn(window) > 0;
+    const wanted = window.wanted(hasRoom) ?? null;
+    return { wanted, next, isBusy: window.size > 0, ...(hasRoom && window.prefersNew && { prefersNew: true }) };
   });
   return { settings: queue?.settings ?? DEFAULT_QUEUE_SETTINGS, windows };
 }

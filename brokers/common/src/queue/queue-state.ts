@@ -29,6 +29,7 @@ export class Queue {
   /** Not stored. */
   readonly counters: QueueCounters = newQueueCounters();
   readonly #members = new Map<string, Member & { readonly until: number }>();
+  readonly #pollers = new Map<string, { readonly until: number }>();
 
   constructor(id: string) {
     this.id = id;
@@ -56,11 +57,12 @@ export class Queue {
 
   /** The members that have not timed out, oldest heartbeat first. */
   members(now: number): Map<string, Member & { readonly until: number }> {
-    for (const [id, { until }] of this.#members) {
-      if (until > now) break;
-      this.#members.delete(id);
-    }
-    return this.#members;
+    return withoutExpired(this.#members, now);
+  }
+
+  /** The same for consumers that send no heartbeats. They are only counted, and block no reset or deletion. */
+  pollers(now: number): Map<string, { readonly until: number }> {
+    return withoutExpired(this.#pollers, now);
   }
 }
 
@@ -176,4 +178,12 @@ export class QueueState {
     this.#touched.delete(window);
     this.due.delete(window);
   }
+}
+
+function withoutExpired<T extends { readonly until: number }>(all: Map<string, T>, now: number): Map<string, T> {
+  for (const [id, { until }] of all) {
+    if (until > now) break;
+    all.delete(id);
+  }
+  return all;
 }

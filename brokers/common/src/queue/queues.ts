@@ -1,5 +1,14 @@
 import { createHash } from 'node:crypto';
-import { lagFrom, Pace, type QueueSource, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
+import {
+  type BrokerWarning,
+  lagFrom,
+  Pace,
+  type QueueSource,
+  RobustError,
+  type Shard,
+  StorageError,
+  type Topic,
+} from '@robustmq/core';
 import { LateReads, Loop, servicesOf, startAfterRestore } from '@robustmq/core/internal';
 import type { SkippingRead } from '../log/read-shard.ts';
 import { openWhenUsed } from '../state/open-when-used.ts';
@@ -22,7 +31,9 @@ import { deadLetterTopicOf } from './dead-letter.ts';
 import { DeadLetters, type DeadLettersOptions } from './dead-letters.ts';
 import { DispatchedQueue } from './dispatched.ts';
 import { EntryBudget } from './entry-budget.ts';
+import { LargeQueueUse } from './large-queue-use.ts';
 import { queueMachine } from './queue-machine.ts';
+import { QueueRetention } from './queue-retention.ts';
 import type { Member } from './queue-state.ts';
 import { type Receipt, type ReceiveOptions, type Receiver, receive, sourceOf } from './receive.ts';
 import type { Source } from './records.ts';
@@ -39,6 +50,8 @@ import type { DeadReason } from './window.ts';
 
 /** How often a node removes positions in deleted topics. */
 const CLEANUP_INTERVAL_MS = 600_000;
+/** How often it advances the holds of its queues, and looks for backlogs that retention threatens. */
+const RETENTION_INTERVAL_MS = 60_000;
 /**
  * The timeout for dispatchers that wait for the state to load at startup. It is long because thousands of them retrying
  * each second would slow the load.
@@ -63,6 +76,8 @@ export class Queues {
   readonly deadLetters: DeadLetters;
   /** The figures of the queues that this node coordinates. */
   readonly source: QueueSource;
+  /** @internal */
+  readonly retention: QueueRetention;
   readonly #options: HostOptions;
   readonly #host: StateHost<QueueCommand>;
   /** By queue. Only queues that have late reads. */
@@ -70,6 +85,7 @@ export class Queues {
   readonly #counters: Receiver['counters'];
   readonly #stop = new AbortController();
   readonly #cleanup: Loop;
+  readonly #retentionLoop: Loop;
   #receiveCount = 0;
   #refCount = 0;
 
@@ -92,13 +108,22 @@ export class Queues {
     };
     this.#cleanup = new Loop({ name: 'queue-cleanup', intervalMs: CLEANUP_INTERVAL_MS, clock, logger, round });
     this.deadLetters = new DeadLetters({ ...options, ask: this.#ask });
+    const largeQueues = new LargeQueueUse(options);
     const machine = queueMachine({
       host: { answered: (dying) => void this.deadLetters.write(dying), failed() {} },
-      budget: new EntryBudget(),
+      budget: new EntryBudget(() => largeQueues.note()),
       shardAt: (source) => this.shardAt(source),
     });
     this.#host = new StateHost<QueueCommand>('__queues', machine, options);
     this.source = new ShareSource(this.#host, options);
+    this.retention = new QueueRetention(this.#host, this.#ask, options);
+    this.#retentionLoop = new Loop({
+      name: 'queue-retention',
+      intervalMs: RETENTION_INTERVAL_MS,
+      clock,
+      logger,
+      round: () => this.retention.round(),
+    });
     this.#counters = {
       delivered: metrics.counter('robust_queue_delivered_total', 'Messages that queues delivered for the first time'),
       redelivered: metrics.counter('robust_queue_redelivered_total', 'Messages that queues redelivered'),
@@ -111,6 +136,7 @@ export class Queues {
     servicesOf(this.#options.storage).delete(Queues);
     this.#stop.abort();
     void this.#cleanup.stop();
+    void this.#retentionLoop.stop();
     await this.#host.close();
   }
 
@@ -121,6 +147,7 @@ export class Queues {
   async receive(name: string, shards: readonly Shard[], options: ReceiveOptions): Promise<Receipt> {
     const queue = queueId(name);
     const consumer = digest(options.consumer);
+    const poller = options.poller && digest(options.poller);
     // rotate the first shard, so that a busy one cannot starve the others
     const first = Math.floor(((this.#receiveCount++ * GOLDEN_RATIO) % 1) * shards.length);
     return await receive(
@@ -129,7 +156,7 @@ export class Queues {
         queue,
         ask: this.#ask,
         counters: this.#counters,
-        look: (some) => this.#status(queue, some, { ...options, consumer }),
+        look: (some) => this.#status(queue, some, { ...options, consumer, poller }),
         lateReads: () => this.#lateReadsOf(queue),
       },
       [...shards.slice(first), ...shards.slice(0, first)],
@@ -204,8 +231,10 @@ export class Queues {
   /** Creates the queue if it does not exist. @throws QUEUES_TOO_MANY */
   async alter(name: string, changes: QueueChanges): Promise<QueueSettings> {
     checkQueueChanges(changes);
+    if (changes.hold === true) await this.#options.storage.requireFeature?.('reader-holds');
     const answer = await this.#ask(queueId(name), 'alter', { changes });
     if (answer === 'full') throw tooManyQueues();
+    if (changes.hold !== undefined) await this.retention.update(queueId(name));
     return answer;
   }
 
@@ -231,7 +260,16 @@ export class Queues {
   }
 
   /** Lists the queues. With `here`, lists only those that this node coordinates. */
-  async list(which: 'all' | 'here'): Promise<QueueSummary[]> {
+  list(which: 'all' | 'here'): Promise<QueueSummary[]> {
+    return this.#list(which);
+  }
+
+  /** @internal */
+  async largeQueues(): Promise<string[]> {
+    return (await this.#list('all', true)).flatMap(({ name, isLarge }) => (isLarge ? name : []));
+  }
+
+  async #list(which: 'all' | 'here', onlyLarge = false): Promise<QueueSummary[]> {
     const { storage } = this.#options;
     const topic = storage.topic('__queues');
     if (topic === undefined) return [];
@@ -239,7 +277,7 @@ export class Queues {
     const lists = shards.map((shard) =>
       this.#host.requestOwner<QueueCommand & { type: 'list' }, readonly QueueSummary[]>(
         { shard },
-        { type: 'list', queue: '' },
+        { type: 'list', queue: '', onlyLarge },
       ),
     );
     return (await Promise.all(lists)).flat();
@@ -249,6 +287,7 @@ export class Queues {
   async reset(name: string, shard: Shard, offset: number): Promise<void> {
     await this.begin(name, [shard.topic]);
     throwIfRefused(name, await this.#ask(queueId(name), 'reset', { ...sourceOf(shard), offset }));
+    await this.#updateHolds(queueId(name));
   }
 
   /** Deletes the queue, or its state for one topic. @throws QUEUE_UNKNOWN, QUEUE_ACTIVE */
@@ -257,6 +296,7 @@ export class Queues {
     let answer: 'done' | 'more' | 'active' | 'unknown' = this.#host.isUsed ? 'more' : 'unknown';
     while (answer === 'more') answer = await this.#ask(queue, 'delete', { topicId: topic?.id });
     throwIfRefused(name, answer);
+    await this.#updateHolds(queue);
   }
 
   /**
@@ -307,6 +347,10 @@ export class Queues {
     return this.#host.requestOwner(queue, { ...request, type, queue } as never, timeoutMs);
   };
 
+  async #updateHolds(queue: string): Promise<void> {
+    if (this.retention.holders().has(queue)) await this.retention.update(queue);
+  }
+
   #lateReadsOf(queue: string): LateReads<SkippingRead> {
     const all = this.#lateReads;
     const reads: LateReads<SkippingRead> =
@@ -318,15 +362,19 @@ export class Queues {
     return reads;
   }
 
-  async #status(queue: string, shards: readonly Shard[], { defaults, consumer }: Partial<ReceiveOptions> = {}): Promise<Outlook> {
+  async #status(
+    queue: string,
+    shards: readonly Shard[],
+    { defaults, consumer, poller }: Partial<ReceiveOptions> = {},
+  ): Promise<Outlook> {
     const { storage, clock } = this.#options;
     const sources = shards.map(sourceOf);
-    const outlook = await this.#ask(queue, 'look', { sources, consumer });
+    const outlook = await this.#ask(queue, 'look', { sources, consumer, poller });
     if (defaults !== undefined && outlook.settings.deadLetterTopic === undefined) {
       const own = (await this.#ask(queue, 'describe', {}))?.own ?? {};
       const changes = Object.fromEntries(Object.entries(defaults).filter(([name]) => !(name in own)));
       if ((await this.#ask(queue, 'alter', { changes })) === 'full') throw tooManyQueues();
-      return await this.#status(queue, shards);
+      return await this.#status(queue, shards, { poller });
     }
     const unread = new Map(
       shards.flatMap(({ topic }, at) => (outlook.windows[at] === null ? [[topic.id, topic]] : [])),
@@ -346,12 +394,15 @@ export class Queues {
       const starts = await new Pace(clock).map(storage.shards(topic), startOf, MAX_CONCURRENT_LOOKUPS);
       if ((await this.#ask(queue, 'begin', { topicId: topic.id, starts })) === 'full') throw tooManyQueues();
     }
-    return await this.#ask(queue, 'look', { sources });
+    if (outlook.settings.hold === true) await this.retention.update(queue);
+    return await this.#ask(queue, 'look', { sources, poller });
   }
 
-  /** Starts the cleanup loop. Called on first use, so that a node without queues runs no timer for them. */
+  /** Starts the loops. Called on first use, so that a node without queues runs no timer for them. */
   #scheduleCleanup(): void {
-    if (this.#refCount > 0) this.#cleanup.start();
+    if (this.#refCount <= 0) return;
+    this.#cleanup.start();
+    this.#retentionLoop.start();
   }
 
   #openWhenUsed(): void {
@@ -378,6 +429,15 @@ export async function backlogOf(position: QueuePosition, shard: Shard | undefine
   if (offsets === undefined) return undefined;
   const { next, taken, available, dying } = position;
   return lagFrom(next, offsets) + taken + available + dying;
+}
+
+/** The published types leave out the members behind this function and the next. */
+export function largeQueuesOf(queues: Queues | undefined): Promise<string[]> {
+  return queues?.largeQueues() ?? Promise.resolve([]);
+}
+
+export function retentionWarningsOf(queues: Queues | undefined): readonly BrokerWarning[] {
+  return queues?.retention.warnings ?? [];
 }
 
 export function unknownQueue(name: string): RobustError {

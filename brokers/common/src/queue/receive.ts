@@ -48,6 +48,8 @@ const MIN_SCAN_MS = 1000;
 export interface ReceiveOptions {
   /** The consumer that will hold the messages. Only it can settle them. */
   readonly consumer: string;
+  /** Identifies a client that sends no heartbeats, so that it counts as a consumer for a while. */
+  readonly poller?: string | undefined;
   readonly max: number;
   /** Limit on the size of stored batches. The first batch is returned even if it is larger. */
   readonly maxBytes: number;

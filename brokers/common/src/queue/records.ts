@@ -12,8 +12,8 @@
 
 import type { StateRecord } from '../state/machine.ts';
 import { checkedCodec, keyOf, SEPARATOR, unknownRecord } from '../state/record-format.ts';
-import type { QueueSettings } from './settings.ts';
 import { type DeadReason, type Entry, PAGE } from './entries.ts';
+import type { QueueSettings } from './settings.ts';
 import type { BacklogCount } from './window.ts';
 
 export const HANDLED_PAGE = 1024;

@@ -43,13 +43,23 @@ function figuresOf(queue: Queue, now: number): QueueFigures {
     name: partsOf(queue.id).name,
     hasOwnDeadLetterTopic: queue.own?.deadLetterTopic !== undefined,
     members: queue.members(now).size,
+    pollers: queue.pollers(now).size,
+    hasHold: queue.own?.hold === true,
     totals: { ...queue.counters },
     shards: sourcesOf(queue).map((source) => {
       const window = queue.find(source);
-      const waiting = window?.entries('available', MAX_LISTED).map(({ offset, deliveries }) => [offset, deliveries] as const) ?? [];
+      const waiting =
+        window?.entries('available', MAX_LISTED).map(({ offset, deliveries }) => [offset, deliveries] as const) ?? [];
       const next = window?.next ?? queue.startOf(source);
       const available = window?.counts.available ?? 0;
-      return { ...source, next, available, waiting, held: (window?.size ?? 0) - available };
+      return {
+        ...source,
+        floor: window?.floor ?? next,
+        next,
+        available,
+        waiting,
+        held: (window?.size ?? 0) - available,
+      };
     }),
   };
 }

@@ -7,6 +7,8 @@ export interface QueueSettings {
   readonly maxDeliveries?: number;
   /** `key`: only the oldest unfinished message of each key is delivered. */
   readonly order: 'none' | 'key';
+  /** Retention, compaction and expiry remove no record that the queue has not finished. */
+  readonly hold?: boolean;
   /** Where the queue starts in a topic that it has not read yet. */
   readonly from: 'latest' | 'earliest';
   /** Overrides the topic's setting. Only brokers may set it, because it allows writing to any topic. */

@@ -43,7 +43,7 @@ export class ShareSource implements QueueSource {
           oldest: waiting[0]?.[0] ?? next,
         })),
         unacknowledged: shards.reduce((sum, { held }) => sum + held, 0),
-        consumers: kind === 'rocketmq' && queue.members === 0 ? undefined : queue.members,
+        consumers: queue.members + queue.pollers,
         totals: queue.totals,
         actions: ACTIONS,
       };
@@ -97,7 +97,8 @@ export class ShareSource implements QueueSource {
     return [...new Set(shards.map(({ topicId }) => topicId))].flatMap((topicId) =>
       Array.from(
         { length: this.#options.storage.topicById(topicId)?.shards ?? 0 },
-        (_, shard) => known.get(`${topicId}/${shard}`) ?? { topicId, shard, next: 0, available: 0, waiting: [], held: 0 },
+        (_, shard) =>
+          known.get(`${topicId}/${shard}`) ?? { topicId, shard, floor: 0, next: 0, available: 0, waiting: [], held: 0 },
       ),
     );
   }

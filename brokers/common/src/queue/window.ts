@@ -35,8 +35,8 @@ export interface TakeOptions {
   readonly max: number;
   readonly until: number;
   readonly maxDeliveries: number;
-  /** The entries that the shared budget has left for this queue. */
-  readonly spare: number;
+  /** The number of entries that can be added. */
+  readonly room: number;
 }
 
 export interface Taken {
@@ -124,22 +124,20 @@ export class Window {
     this.#entries.replacePage(page, entries);
   }
 
-  /** The number of entries that can be added. */
-  room(spare: number): number {
-    return Math.max(WINDOW_SIZE - this.size, spare, 0);
+  mayTake(consumer: string): boolean {
+    return this.#entries.countHeldBy(consumer) < WINDOW_SIZE;
   }
 
   /** The offset to read from for {@link take}. Undefined while nothing can be taken, whatever the log holds. */
-  wanted(spare: number, consumer = ''): number | undefined {
-    if (this.#entries.countHeldBy(consumer) >= WINDOW_SIZE) return undefined;
+  wanted(hasRoom: boolean): number | undefined {
     const { firstDeliverable } = this.#entries;
-    if (this.room(spare) > 0) return Math.min(firstDeliverable, this.next);
+    if (hasRoom) return Math.min(firstDeliverable, this.next);
     return Number.isFinite(firstDeliverable) ? firstDeliverable : undefined;
   }
 
   /** While many retries are due, they take turns with new messages, which they would otherwise starve. */
-  prefersNew(spare: number): boolean {
-    return this.#entries.dueRetries > WINDOW_SIZE && !this.#wasLastTakeNew && this.room(spare) > 0;
+  get prefersNew(): boolean {
+    return this.#entries.dueRetries > WINDOW_SIZE && !this.#wasLastTakeNew;
   }
 
   /** Assigns the range's available messages to the consumer, oldest first. */
@@ -150,7 +148,7 @@ export class Window {
     const byOffset = new Map(messages.map((message) => [message.offset, message]));
     let expired = 0;
     const max = Math.min(terms.max, WINDOW_SIZE - this.#entries.countHeldBy(terms.consumer));
-    const maxSize = this.size + this.room(terms.spare);
+    const maxSize = this.size + terms.room;
     const available = this.#entries.availableIn(from, to);
     this.#wasLastTakeNew = available.length === 0;
     for (const { offset } of available.toReversed()) {

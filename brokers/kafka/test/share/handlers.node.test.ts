@@ -155,3 +155,11 @@ it('charges fetched records to the quota, and throttles a member that exceeds it
   expect(await fetch(0)).toMatchObject({ ...acquired(0, 2, 1), throttleTimeMs: 70 });
   expect(charged).toEqual([{ messagesOut: 3, bytesOut: makeBatch({ records: 3 }).length }]);
 });
+
+it('gives later records to other members while one holds as many as it may', async () => {
+  const { client, fetch } = await setUpShareGroup();
+  await client.call(0, 9, produceTo('t', { batch: makeBatch({ records: 2000 }) }));
+  const shards = [client.storage.shard(client.storage.topic('t'), 0)];
+  await client.services.queues.receive('g', shards, { consumer: 'stuck', max: 2000, maxBytes: 1e7, maxWaitMs: 0 });
+  expect(await fetch(0, { maxWaitMs: 20_000 })).toMatchObject(acquired(2000, 2002, 1));
+});

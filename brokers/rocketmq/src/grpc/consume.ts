@@ -52,6 +52,7 @@ export async function receiveMessage(
   const topic = resource.name;
   const requestedMs = longPollingTimeout === null ? MAX_POLL_MS : msOf(longPollingTimeout);
   const deliveries = await model.receive(caller, {
+    clientId: session.clientId,
     group,
     topic,
     signal,

@@ -217,6 +217,7 @@ export interface Filter {
 }
 
 export interface ReceiveRequest {
+  readonly clientId?: string;
   readonly group: string;
   readonly topic: string;
   /** All queues if missing or negative. */

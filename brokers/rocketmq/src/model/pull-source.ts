@@ -24,8 +24,7 @@ export class PullSource implements QueueSource {
   async *reports(): AsyncIterable<QueueReport> {
     const consumers = this.#members.localCounts();
     for await (const { group, offsets } of this.#host.iterateAll<GroupOffsets>((to) => ({ type: 'allOffsets', to }))) {
-      const existing = offsets.filter(({ topicId }) => this.#ctx.storage.topicById(topicId) !== undefined);
-      yield reportOf(group, existing, consumers.get(group) ?? 0);
+      yield reportOf(group, this.#inEveryShard(offsets), consumers.get(group) ?? 0);
       consumers.delete(group);
     }
     for (const [group, count] of consumers) yield { ...reportOf(group, [], count), isSecondary: true };
@@ -35,11 +34,22 @@ export class PullSource implements QueueSource {
     const { storage, node } = this.#ctx;
     if (kind !== KIND || !this.#host.isUsed || (await this.#host.owner(group)) !== node.id) return undefined;
     const offsets = await this.#host.request<GroupOffsets['offsets']>(group, (to) => ({ type: 'offsets', group, to }));
-    const ready = offsets.flatMap(({ topicId, shard, offset }) => {
+    const ready = this.#inEveryShard(offsets).flatMap(({ topicId, shard, offset }) => {
       const topic = storage.topicById(topicId);
       return topic === undefined ? [] : { shard: storage.shard(topic, shard), from: offset };
     });
     return await peekShards(ready, limit, this.#ctx);
+  }
+
+  /** Leaves out deleted topics. In the others, a shard without a committed offset counts from its start. */
+  #inEveryShard(offsets: GroupOffsets['offsets']): GroupOffsets['offsets'] {
+    const known = new Map(offsets.map((one) => [`${one.topicId}/${one.shard}`, one]));
+    return [...new Set(offsets.map(({ topicId }) => topicId))].flatMap((topicId) =>
+      Array.from(
+        { length: this.#ctx.storage.topicById(topicId)?.shards ?? 0 },
+        (_, shard) => known.get(`${topicId}/${shard}`) ?? { topicId, shard, offset: 0 },
+      ),
+    );
   }
 }
 

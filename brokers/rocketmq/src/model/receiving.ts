@@ -36,6 +36,7 @@ export class ReceiveService {
     const began = ctx.clock.monotonic();
     const options = {
       consumer,
+      poller: request.clientId,
       max: clamp(request.max, 1, MAX_MESSAGES),
       maxBytes: MAX_BYTES,
       visibilityMs: Math.ceil(request.invisibleMs),

@@ -17,6 +17,11 @@ export const ERRORS: Explanations = {
     means: 'The shard of `__queues` that would store this queue already holds 10,000 queues.',
     todo: 'Delete unused queues.',
   },
+  BACKLOG_NEAR_RETENTION: {
+    means:
+      "The backlog of a queue or an MQTT bridge has reached three quarters of its topic's retention, by age or size.",
+    todo: 'Let it catch up, raise the retention, or keep its records with `queue set NAME --hold true` or the bridge setting `hold`. Delete a queue that is no longer used.',
+  },
   DEAD_LETTER_UNKNOWN: {
     means: 'There is no dead letter with that id, or it was retried or dropped.',
     todo: '`robust-server dead ls TOPIC` lists the pending dead letters.',

@@ -40,7 +40,10 @@ export class Lookups<T> {
   }
 
   /** Returns the last known value, and queues at most one lookup per round. */
-  get(key: string, load: () => Promise<T | undefined>): Readonly<Pick<Entry<T>, 'value' | 'isLoading'>> {
+  get(
+    key: string,
+    load: (last: T | undefined) => Promise<T | undefined>,
+  ): Readonly<Pick<Entry<T>, 'value' | 'isLoading'>> {
     const entry = this.#entries.get(key) ?? this.#previous.get(key) ?? { value: undefined, round: 0, isLoading: false };
     if (entry.round === this.#round) return entry;
     entry.round = this.#round;
@@ -50,7 +53,7 @@ export class Lookups<T> {
     const lookUp = async (): Promise<void> => {
       try {
         // skip what a whole round has not asked for
-        if (entry.round >= this.#round - 1) entry.value = await load();
+        if (entry.round >= this.#round - 1) entry.value = await load(entry.value);
       } catch {
         entry.value = undefined; // the row is marked as partial, and /readyz says why
       }

@@ -73,7 +73,7 @@ export function addQueueMetrics(metrics: PrometheusMetrics, queues: LocalQueues,
   );
   metrics.gauges(
     'robust_queue_consumers',
-    'Consumers of a queue. Clients that only poll for messages are not counted',
+    'Consumers of a queue, including HTTP and RocketMQ clients that polled in the last 45 s',
     series(({ consumers }) => consumers, sum),
   );
   metrics.gauges(

@@ -9,7 +9,7 @@ import {
   Queues,
   type Settlement,
 } from '@robustmq/broker-common';
-import { unknownQueue } from '@robustmq/broker-common/internal';
+import { retentionWarningsOf, unknownQueue } from '@robustmq/broker-common/internal';
 import { type JsonSchema, Pace, type Shard, systemRandom } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
@@ -49,6 +49,7 @@ const ALTER_QUEUE: JsonSchema = object({
   maxDeliveries: { type: ['integer', 'null'], minimum: 1, maximum: MAX_DELIVERIES },
   order: { type: ['string', 'null'], enum: ['none', 'key', null] },
   from: { type: ['string', 'null'], enum: ['latest', 'earliest', null] },
+  hold: { type: ['boolean', 'null'] },
 });
 const RECEIVE: JsonSchema = object(
   {
@@ -101,6 +102,7 @@ export const feature: NodeFeature = (app, context, parts) => {
           ),
   });
   services.add(queues);
+  readiness.warningSources.push(() => retentionWarningsOf(services.find(Queues)));
   addQueueMetrics(metrics, queues, clock);
   queueRoutes(app, context);
   backlogRoutes(app, context);
@@ -148,6 +150,8 @@ function queueRoutes(app: FastifyInstance, context: AdminContext): void {
     }),
     async (request) => {
       const changes = request.body;
+      // a hold overrides the retention of any topic that the queue reads, now or later
+      if (changes.hold !== undefined) allow(request, 'alter');
       return { settings: await context.services.get(Queues).alter(request.params.name, changes) };
     },
   );
@@ -209,6 +213,7 @@ function queueRoutes(app: FastifyInstance, context: AdminContext): void {
       const shards = context.storage().shards(findTopic(context, body.topic));
       const { received, failed, visibilityMs } = await context.services.get(Queues).receive(name, shards, {
         consumer,
+        poller: `${request.client?.name} ${request.ip}`,
         max: body.max ?? 1,
         maxBytes: RECEIVE_BYTES,
         maxWaitMs: body.waitMs ?? 0,

@@ -11,11 +11,12 @@ import {
   type ShardOffsets,
   type Storage,
 } from '@robustmq/core';
+import { countHidden, findHidden, type HiddenOffsets } from './hidden-offsets.ts';
 import { Lookups } from './lookups.ts';
 import { idOf, type QueueRates, type QueueRow, type QueueSample } from './queue-row.ts';
 
 const TIME_SLICE_MS = 2;
-/** How long a sample waits for the ends of shards and recounts, and then for timestamps. */
+/** How long a sample waits for the ends of shards and recounts, and then for timestamps and markers. */
 const ENDS_WAIT_MS = 300;
 const TIMESTAMPS_WAIT_MS = 100;
 /** Rates are measured against an earlier sample: preferably one that is 5 to 10 s old. */
@@ -49,6 +50,7 @@ export class QueueSampler {
   readonly #ends: Lookups<ShardOffsets>;
   readonly #timestamps: Lookups<number>;
   readonly #recounts: Lookups<QueueReport>;
+  readonly #hidden: Lookups<HiddenOffsets>;
   /** Oldest first. */
   #baselines: readonly Baseline[] = [];
 
@@ -56,6 +58,7 @@ export class QueueSampler {
     this.#parts = parts;
     this.#ends = new Lookups(parts.clock, { isFinal: false });
     this.#recounts = new Lookups(parts.clock, { isFinal: false });
+    this.#hidden = new Lookups(parts.clock, { isFinal: false });
     this.#timestamps = new Lookups(parts.clock, { isFinal: true });
   }
 
@@ -65,7 +68,7 @@ export class QueueSampler {
     if (storage === undefined || sources === undefined) return { rows: [], isComplete: false };
     const pace = new Pace(clock, TIME_SLICE_MS);
     const at = clock.monotonic();
-    for (const lookups of [this.#ends, this.#recounts, this.#timestamps]) lookups.nextRound();
+    for (const lookups of [this.#ends, this.#recounts, this.#hidden, this.#timestamps]) lookups.nextRound();
     const all: { report: QueueReport; backlog: Backlog }[] = [];
     let isComplete = true;
     for (const source of sources)
@@ -92,14 +95,15 @@ export class QueueSampler {
         queue.backlog = this.#backlogOf(counted.value, storage);
       } else update(queue);
     });
-    await this.#timestamps.run(TIMESTAMPS_WAIT_MS);
+    await Promise.all([this.#timestamps.run(TIMESTAMPS_WAIT_MS), this.#hidden.run(TIMESTAMPS_WAIT_MS)]);
     await pace.map(all, update);
     const ratesOf = this.#beginRates(at);
     const rows = await pace.map(all, ({ report, backlog }) => this.#rowOf(report, backlog, storage, ratesOf));
     return { rows, isComplete };
   }
 
-  #backlogOf({ ready, unread = [], oldestTimestamp, isPartial = false }: QueueReport, storage: Storage): Backlog {
+  #backlogOf(report: QueueReport, storage: Storage): Backlog {
+    const { ready, unread = [], oldestTimestamp, isPartial = false } = report;
     const backlog: Backlog = { ready, published: 0, oldestTimestamp, isPartial, isLoading: false };
     for (const { topicId, shard: index, from, oldest } of unread) {
       const topic = storage.topicById(topicId);
@@ -113,6 +117,14 @@ export class QueueSampler {
       backlog.isPartial ||= offsets === undefined;
       if (offsets === undefined) continue;
       backlog.ready += lagFrom(from, offsets);
+      // AMQP queues count their messages themselves
+      if (from < offsets.lastStable && report.kind !== 'amqp') {
+        const hidden = this.#hidden.get(`${idOf(report)}/${topicId}/${index}`, (last) =>
+          findHidden(storage.shard(topic, index), from, offsets, last),
+        );
+        backlog.ready -= countHidden(hidden.value, from, offsets);
+        backlog.isLoading ||= hidden.isLoading;
+      }
       backlog.published += offsets.committed;
       const first = Math.max(oldest ?? offsets.lastStable, offsets.logStart);
       if (first >= offsets.lastStable) continue;

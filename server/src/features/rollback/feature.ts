@@ -1,3 +1,4 @@
+import { Queues } from '@robustmq/broker-common';
 import { FEATURES } from '@robustmq/core/internal';
 import type { NodeFeature, NodeParts } from '../../node/node-parts.ts';
 import { ClusterGroups, ownGroups } from '../groups/cluster-groups.ts';
@@ -17,7 +18,7 @@ export const feature: NodeFeature = (app, context, parts) => {
 /** Records the features that are already in use, before any client is served. */
 async function startRollback(
   parts: NodeParts,
-  sources: Omit<RollbackOptions, 'config' | 'nodes' | 'groups'>,
+  sources: Omit<RollbackOptions, 'config' | 'nodes' | 'groups' | 'queues'>,
 ): Promise<void> {
   const { config, metrics, steps, shutdown, services } = parts;
   const fence = services.get(FeatureFence);
@@ -25,6 +26,7 @@ async function startRollback(
     ...sources,
     config,
     nodes: () => fence.nodes(),
+    queues: () => services.find(Queues),
     groups: () => services.find(ClusterGroups) ?? ownGroups(parts.brokers),
   });
   services.add(rollback);

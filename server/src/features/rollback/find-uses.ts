@@ -1,5 +1,5 @@
-import type { Access } from '@robustmq/broker-common';
-import { AmqpPermissions, hasExclusion } from '@robustmq/broker-common/internal';
+import type { Access, Queues } from '@robustmq/broker-common';
+import { AmqpPermissions, hasExclusion, largeQueuesOf } from '@robustmq/broker-common/internal';
 import type { ConsumerGroups, Meta, Storage } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import {
@@ -7,6 +7,7 @@ import {
   featuresOfSettings,
   type NodeRow,
   PRESENCE_TOPIC,
+  readerHoldsOn,
   rowsOf,
   settingsOfPolicy,
   TABLE_ROWS,
@@ -22,6 +23,7 @@ export interface UseSources {
   readonly access: Access;
   readonly addedEngines: AddedEngineRows;
   nodes(): readonly (readonly [id: string, row: NodeRow])[];
+  queues(): Queues | undefined;
   /** Undefined on a single node without a Kafka broker. */
   groups(): ClusterGroups | ConsumerGroups | undefined;
 }
@@ -51,6 +53,7 @@ const FINDERS: Readonly<Record<Feature, (sources: UseSources) => string[] | Prom
   'archive-within': ({ storage }) => settingsWith('archive-within', storage),
   'consumer-protocol': ({ groups }) => consumerProtocolGroups(groups()),
   disposable: ({ nodes }) => nodes().flatMap(([id, row]) => (row.isDisposable === true ? `node ${id}` : [])),
+  'large-queues': ({ queues }) => largeQueues(queues()),
   machines: ({ nodes }) => nodes().flatMap(([id, row]) => (row.machine === undefined ? [] : `node ${id}`)),
   mirrors: ({ storage }) => [...storage.topics()].flatMap(({ name, mirror }) => (mirror ? `topic ${name}` : [])),
   'mqtt-only-rules': ({ access }) =>
@@ -67,6 +70,7 @@ const FINDERS: Readonly<Record<Feature, (sources: UseSources) => string[] | Prom
   },
   'password-hashes': ({ access }) =>
     [...access.users()].flatMap(({ name, passwordHash }) => (passwordHash === undefined ? [] : `user ${name}`)),
+  'reader-holds': ({ storage }) => [...new Set([...storage.topics()].flatMap(readerHoldsOn).map(({ name }) => name))],
   'rule-exclusions': ({ access }) =>
     [...access.rules()].flatMap((rule) => (hasExclusion(rule) ? `rule ${rule.name} of ${rule.user}` : [])),
   'split-values': instancesWithSplitValues,
@@ -88,6 +92,14 @@ async function consumerProtocolGroups(groups: ReturnType<UseSources['groups']>):
     ...active.map(({ group }) => `group ${group}`),
     ...silent.map((node) => `possibly groups on node ${node}, which did not respond`),
   ];
+}
+
+async function largeQueues(queues: Queues | undefined): Promise<string[]> {
+  try {
+    return (await largeQueuesOf(queues)).map((name) => `queue ${name}`);
+  } catch {
+    return ['possibly queues whose coordinator did not respond'];
+  }
 }
 
 /** engines/key-value/src/store-client.ts writes this row. */

@@ -9,7 +9,7 @@ import {
   type TopicOverrides,
 } from '@robustmq/core';
 import { topicOverrides } from '@robustmq/core/config';
-import { holdOn } from '@robustmq/core/internal';
+import { holdOn, readerHoldsOn } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
@@ -257,7 +257,7 @@ export function findTopic(context: AdminContext, name: string): Topic {
 function describeTopic(topic: Topic): TopicJson {
   const { name, id, shards, internal, settings, origins } = topic;
   const requested = requestedMessageBytes(topic);
-  const hold = holdOn(topic);
+  const holders = [holdOn(topic), ...readerHoldsOn(topic)].flatMap((hold) => hold?.name ?? []);
   return {
     name,
     id,
@@ -266,7 +266,7 @@ function describeTopic(topic: Topic): TopicJson {
     settings,
     origins,
     ...(requested !== undefined && { requestedMaxMessageBytes: requested }),
-    ...(hold !== undefined && { heldBy: hold.name }),
+    ...(holders.length > 0 && { heldBy: holders.join(' or ') }),
   };
 }
 

@@ -92,6 +92,7 @@ const queueSet: Command = {
       value: 'latest|earliest',
       help: 'Where to start in a topic that the queue has not read yet (default latest)',
     },
+    hold: { value: 'true|false', help: "Keep unfinished records beyond their topic's retention (default false)" },
   },
   notes: ['TIME is a duration such as 30s or 5m; a bare number is milliseconds. Pass "default" to reset a setting.'],
   async run(call) {
@@ -107,6 +108,7 @@ const queueSet: Command = {
       maxDeliveries: given('max-deliveries', (text) => (/^\d+$/.test(text) ? Number(text) : undefined)),
       order: given('order'),
       from: given('from'),
+      hold: given('hold', (text) => (/^(true|false)$/.test(text) ? text === 'true' : undefined)),
     });
     return printResult(call, settings, () => `${nameOf(call)}: ${settingsText(settings)}\n`);
   },
@@ -169,9 +171,10 @@ async function listShareGroups(call: Call): Promise<ReturnType<typeof printResul
   return printResult(call, queues, () => (rows.length > 0 ? table(['QUEUE', 'MEMBERS'], rows) : NO_QUEUES));
 }
 
-function settingsText({ visibilityMs, maxDeliveries, order, from }: QueueSettings): string {
+function settingsText({ visibilityMs, maxDeliveries, order, from, hold }: QueueSettings): string {
   const deliveries = maxDeliveries ?? 'per topic';
-  return `visibility ${formatUnit('ms', visibilityMs)}, max deliveries ${deliveries}, order ${order}, from ${from}`;
+  const held = hold ? ', hold' : '';
+  return `visibility ${formatUnit('ms', visibilityMs)}, max deliveries ${deliveries}, order ${order}, from ${from}${held}`;
 }
 
 function nameOf({ operands: [name = ''] }: Call): string {
