@@ -13,11 +13,11 @@ export async function scriptedBroker({
   connack = () => ({}),
   onPublish = () => 0,
   hasQos2 = false,
+  grant = ({ topic, qos }) => (topic.startsWith('denied/') ? 0x87 : qos),
 } = {}) {
   const sockets = new Set();
   const unreleased = new Set();
   const broker = { packets: [], accepted: [], send: undefined, socket: undefined };
-  const grant = ({ topic, qos }) => (topic.startsWith('denied/') ? 0x87 : qos);
   const serve = (socket) => {
     sockets.add(socket);
     let protocolVersion = 4;

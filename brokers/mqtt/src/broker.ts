@@ -94,7 +94,7 @@ export class MqttBroker implements Broker {
     this.#ctx = ctx;
     this.#retained = retained;
     this.#bridges = new Bridges(ctx);
-    this.statusWarnings = () => bridgeWarnings(ctx.instance, ctx.config.bridges);
+    this.statusWarnings = () => [...bridgeWarnings(ctx.instance, ctx.config.bridges), ...this.#bridges.warnings()];
     this.#sweep = new DeadlineSweep(clock);
     this.#feed = indexedFeed(ctx, {
       protocol: PROTOCOL,

@@ -59,6 +59,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   readonly inbox: Inbox;
   /** Only a bridge sets these. `onRetained` is called when a message from the log is queued with the retain flag. */
   declare needsAck: DeliverySink['needsAck'];
+  declare onEventDropped: ((name: string) => void) | undefined;
   declare onRetained: ((name: string) => void) | undefined;
   declare readOwn: ResendOptions['readOwn'];
   readonly #session: Session;
@@ -148,8 +149,17 @@ export class Subscriber implements DeliverySink, GroupMember {
   takeEvent(outbound: Outbound): void {
     if (!this.#readCheck.allows(outbound)) return;
     this.#events ??= new EventQueue(({ message }) => message.topic.length + message.payload.length);
-    if (!this.#events.push(outbound)) this.#services.events.dropped.value++;
+    if (!this.#events.push(outbound)) this.#dropEvent(outbound);
     this.#sendEvents();
+  }
+
+  dropEvents(): void {
+    for (const outbound of this.#events?.take(Number.POSITIVE_INFINITY) ?? []) this.#dropEvent(outbound);
+  }
+
+  #dropEvent({ message }: Outbound): void {
+    this.#services.events.dropped.value++;
+    this.onEventDropped?.(message.topic);
   }
 
   held(group: GroupMembership): ShardOffset[] {

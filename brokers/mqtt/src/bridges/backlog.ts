@@ -16,6 +16,8 @@ export class Backlog {
   lag = 0;
   /** Whether the position in a shard that is behind or unavailable has not moved since the previous measurement. */
   isStuck = false;
+  /** The oldest unacknowledged offset in each shard. */
+  floors: ReadonlyMap<Shard, number> = new Map();
   #behind = new Map<Shard, number>();
   readonly #options: BacklogOptions;
   /** The range of each shard that was last counted. A measurement and the reader may both find it. */
@@ -51,6 +53,7 @@ export class Backlog {
       this.#resumedAt.delete(shard);
     }
     this.lag = lag;
+    this.floors = oldest;
     this.isStuck = [...behind].some(([shard, offset]) => this.#behind.get(shard) === offset);
     this.#behind = behind;
     return oldest.size;

@@ -1,8 +1,9 @@
 import { crc32 } from 'node:zlib';
 import { ClientLog, LogLimit, type Message } from '@robustmq/broker-common';
-import { clientSecureContext, reachableNodes } from '@robustmq/broker-common/internal';
+import { clientSecureContext, reachableNodes, setReaderHolds } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
+  type BrokerWarning,
   deletionTime,
   isStorageError,
   type Logger,
@@ -22,6 +23,7 @@ import {
 } from '@robustmq/core/internal';
 import type { ConnectionServices } from '../connection.ts';
 import type { MqttSettings } from '../settings.ts';
+import { bridgeReader } from './bridge-retention.ts';
 import { BridgeCounters } from './counters.ts';
 import { LocalClient } from './local-client.ts';
 import { LoopMarks } from './loop-marks.ts';
@@ -134,6 +136,10 @@ export class Bridges {
       return { name, state: 'removed', since: removedAt };
     });
     return [...configured, ...removed];
+  }
+
+  warnings(): BrokerWarning[] {
+    return [...this.#configured.values()].flatMap(({ running }) => running?.retention.warning ?? []);
   }
 
   /** Whether the session belongs to a bridge that is still configured. @throws META_UNAVAILABLE */
@@ -252,6 +258,7 @@ export class Bridges {
       const local = this.#newLocalClient(logger);
       await local.delete(bridgeSessionId(this.#ctx.instance, name)).finally(() => local.session.end('deleted', true));
       if (storage.topic(heldTopicOf(name)) !== undefined) await storage.deleteTopic(heldTopicOf(name));
+      await setReaderHolds(storage, bridgeReader(this.#ctx.instance, name), new Map());
       if (await rows.replace(name, row, undefined)) this.#loop?.run();
       logger.info({ bridge: name }, 'deleted the position of a bridge that was removed from the configuration');
     }

@@ -2,7 +2,7 @@ import { LogLimit } from '@robustmq/broker-common';
 import type { Clock, Counter, Logger, Metrics } from '@robustmq/core';
 
 export type Direction = 'in' | 'out';
-const DROP_REASONS = ['refused', 'too_large', 'loop', 'no_rule', 'invalid'] as const;
+const DROP_REASONS = ['refused', 'too_large', 'loop', 'no_rule', 'invalid', 'link_down'] as const;
 export type DropReason = (typeof DROP_REASONS)[number];
 
 /** Counts one bridge's messages, and logs dropped ones once a minute for each reason. */
@@ -62,7 +62,7 @@ export class BridgeCounters {
     const kind = `${direction} ${reason}`;
     const counter = this.#dropped.get(kind);
     if (counter !== undefined) counter.value++;
-    if (reason !== 'loop' && reason !== 'no_rule') this.refused[direction]++;
+    if (reason !== 'loop' && reason !== 'no_rule' && reason !== 'link_down') this.refused[direction]++;
     const fields = this.#limit.admit(kind, '');
     if (fields !== undefined)
       this.#logger.warn(

@@ -49,6 +49,8 @@ export interface Refused {
   readonly closes?: boolean;
   /** The payload is only what could be read of the packet. */
   readonly isUnreadable?: boolean;
+  /** The bridge may not write to this name, so a retry must not either. */
+  readonly isDenied?: boolean;
 }
 
 export interface DeadLetterOptions {
@@ -142,7 +144,7 @@ export class BridgeDeadLetters {
     return Object.keys(changes).length === 0 ? topic : storage.alterTopic(name, changes);
   }
 
-  #partsOf({ direction, message, why, place, isUnreadable }: Refused) {
+  #partsOf({ direction, message, why, place, isUnreadable, isDenied }: Refused) {
     const { ctx, name } = this.#options;
     const destination = this.#mapping.destination(
       message.topic,
@@ -152,7 +154,7 @@ export class BridgeDeadLetters {
     const record = toRecord(message, destination, direction === 'in' ? bridgeSessionId(ctx.instance, name) : undefined);
     const topic = ctx.storage.topic(destination.topic);
     const history = {
-      topic: isUnreadable || isServerOnly(message.topic) ? NO_RETRY : destination.topic,
+      topic: isUnreadable || isDenied || isServerOnly(message.topic) ? NO_RETRY : destination.topic,
       shard: (place?.shard ?? (topic && this.#router.shard({ destination, topic }, record)))?.index ?? 0,
       offset: place?.offset ?? 0,
       timestamp: message.timestamp,

@@ -14,6 +14,7 @@ import type { Positions, StoredShardOffset } from '../session/records.ts';
 import { FAILURE } from '../session/session.ts';
 import { SysTopics } from '../sys-topics.ts';
 import { encodeConnect, encodeSubscribe, encodeUnsubscribe, type MessagePacket } from './client-codec.ts';
+import type { StoredBacklog } from './discarded-backlog.ts';
 import { keptFilters } from './edited-filters.ts';
 import type { HeldLog } from './held/log.ts';
 import type { HeldMessage } from './held/records.ts';
@@ -31,6 +32,7 @@ const PRINCIPAL: Principal = { ...ANONYMOUS, name: '$bridge', role: 'admin' };
 const NEVER_EXPIRES = 0xffff_ffff;
 /** A message published under this name is acknowledged in its turn, and not stored. */
 const DISCARDED = '$bridge/discarded';
+const EXCLUDED = 'a topic or queue has this name, and mqttOnly is set';
 const MAX_UNREAD_BYTES = 262_144;
 /** Errors that the same message would get again. */
 const PERMANENT = [
@@ -73,6 +75,8 @@ export class LocalClient extends Connection {
   isResumed = false;
   /** The {@link pending} positions that the session was resumed with. */
   resumedAt: readonly StoredShardOffset[] = [];
+  /** What the session had when it was resumed. */
+  storedBacklog: StoredBacklog = { filters: [], next: [] };
   /** The held messages that are in flight, by packet id. */
   readonly retried: Map<number, HeldMessage> = new Map();
   readonly #stream: Duplex;
@@ -86,8 +90,7 @@ export class LocalClient extends Connection {
   /** While retained messages are resent: the names that have had a newer one in either direction. */
   #changed: Set<string> | undefined;
   readonly #resent = new Condition();
-  /** The filters that the session had when it was resumed, and those that it is to have. */
-  #storedFilters: readonly string[] = [];
+  /** The filters that the session is to have. */
   #filters: Filters = new Map();
   #onEnded: ((why: string) => void) | undefined;
   #events: LocalEvents | undefined;
@@ -129,7 +132,9 @@ export class LocalClient extends Connection {
   /** Stores the new subscriptions before it removes the old ones, so that a crash in between loses no position. */
   async storeFilters(): Promise<void> {
     if (this.#filters.size > 0) await this.#request(encodeSubscribe(1, this.#filters, 5));
-    const obsolete = this.#storedFilters.filter((filter) => !this.#filters.has(filter));
+    const obsolete = this.storedBacklog.filters
+      .map(({ filter }) => filter)
+      .filter((filter) => !this.#filters.has(filter));
     if (obsolete.length > 0) await this.#request(encodeUnsubscribe(1, obsolete, 5));
   }
 
@@ -244,6 +249,11 @@ export class LocalClient extends Connection {
     this.#feed.onSkipped(this.subscriber.inbox, listener);
   }
 
+  /** Reports the client events that do not fit in memory, or that still wait when this connection ends. */
+  onEventDropped(listener: (name: string) => void): void {
+    this.subscriber.onEventDropped = listener;
+  }
+
   override send(packet: Outgoing): void {
     switch (packet.type) {
       case 'connack':
@@ -277,7 +287,7 @@ export class LocalClient extends Connection {
     if (resumed === undefined) return undefined;
     this.isResumed = true;
     this.resumedAt = placesIn(resumed);
-    this.#storedFilters = resumed.filters.map(({ filter }) => filter);
+    this.storedBacklog = { filters: resumed.filters, next: resumed.next };
     const filters = keptFilters(resumed.filters, this.#filters);
     this.#filters = new Map([...filters.map(({ filter, qos }) => [filter, qos] as const), ...this.#filters]);
     return { ...resumed, filters };
@@ -297,14 +307,19 @@ export class LocalClient extends Connection {
     } else super.publish(message, token, packetId);
   }
 
+  /** Why an incoming message may not have this name, if it may not. */
+  denialOf(name: string): string | undefined {
+    if (isServerOnly(name)) return 'the name is reserved';
+    return this.authorize('write', name) ? undefined : EXCLUDED;
+  }
+
+  /** Happens only if a topic took the name while the message was waiting. */
   override publishDenied(topic: string): void {
-    this.#events?.dropped(
-      topic,
-      isServerOnly(topic) ? 'the name is reserved' : 'a topic or queue has this name, and mqttOnly is set',
-    );
+    this.#events?.dropped(topic, EXCLUDED);
   }
 
   override close(end: SessionEnd): void {
+    this.subscriber.dropEvents();
     super.close(end);
     this.#stream.destroy();
     this.#resent.notifyAll();

@@ -262,6 +262,13 @@ export class Relay {
     this.#discard(packet);
   }
 
+  #deny(packet: Publish, name: string, why: string): void {
+    const { clock, counters, deadLetters } = this.#options;
+    const message = toMessage(packet, name, clock.wall());
+    counters.drop('in', 'refused', name, why);
+    this.#discard(packet, deadLetters.keep({ direction: 'in', message, why, isDenied: true }, this.#local));
+  }
+
   #discard(packet: Publish, after?: Promise<void>): void {
     if (packet.qos === 0) return;
     this.#discarded.add(packet.packetId);
@@ -279,9 +286,11 @@ export class Relay {
     const hasReturned = marks?.hasReturned(topic, packet) === true;
     const isNews = packet.retain ? this.ledger?.received(topic, packet, hasReturned) : undefined;
     const user = marks?.add(topic, packet);
+    const denial = this.#local.denialOf(topic);
     if (isNews === false) this.#discard(packet);
     else if (marks !== undefined && (user === undefined || (hasReturned && !isNews)))
       this.#dropIncoming(packet, 'loop');
+    else if (denial !== undefined) this.#deny(packet, topic, denial);
     else {
       // a retained message of ours that waits will replace this one at the other broker
       const isWaiting = (): boolean =>

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 import { sleep, type Timer } from '@robustmq/core';
-import { Condition, errorMessage } from '@robustmq/core/internal';
+import { Backoff, Condition, errorMessage } from '@robustmq/core/internal';
 import type { Connack } from '../codec/packet/connack.ts';
 import { REASON } from '../codec/reason-codes.ts';
 import { FAILURE } from '../session/session.ts';
@@ -24,6 +24,7 @@ import type { Filters } from './topic-rules.ts';
 const REPLY_TIMEOUT_MS = 30_000;
 /** Retries of held messages can end a connection every second. Retained messages are not exchanged that often. */
 const RESYNC_MS = 60_000;
+const FIRST_RESUBSCRIBE_MS = 1000;
 
 export interface RemoteSessionOptions extends RelayOptions {
   readonly settings: BridgeSettings;
@@ -37,7 +38,7 @@ export interface RemoteSessionOptions extends RelayOptions {
   readonly syncedAt: number | undefined;
   /** Called when the other broker has begun a new session. */
   sessionLost(): void;
-  /** Called when messages begin to flow. `refused`: the filters that the other broker did not grant. */
+  /** Called when messages begin to flow, and when more filters are granted. `refused`: those that are not. */
   established(subscribed: Filters, refused: readonly string[]): void;
 }
 
@@ -149,13 +150,32 @@ export class RemoteSession {
       const granted = new Map([...rules.in.filters].filter(([filter]) => !refused.includes(filter)));
       established(granted, refused);
       this.#relay?.start();
-      void this.#syncRetained({ subscribed: granted, replayed, sessionPresent });
+      void this.#syncRetained({ subscribed: granted, replayed, sessionPresent }).then(() => this.#resubscribe(refused));
     };
     const subscribe = encodeSubscribe(this.#freePacketId(), requested, version, (filter) =>
       replayed.has(filter) ? 'always' : 'never',
     );
     if (requested.size === 0) finish([]);
     else this.#request(subscribe, 'suback', (ack) => finish(ack.codes));
+  }
+
+  /** Asks for refused subscriptions until they are granted. One request is open at a time, so it follows the sync. */
+  async #resubscribe(refusedAtFirst: readonly string[]): Promise<void> {
+    const { clock, rules, version, settings, established } = this.#options;
+    const { signal } = this.#closed;
+    const backoff = new Backoff(Math.min(FIRST_RESUBSCRIBE_MS, settings.maxRestartDelayMs), settings.maxRestartDelayMs);
+    for (let refused = refusedAtFirst; refused.length > 0; ) {
+      await sleep({ clock, signal }, backoff.next());
+      if (signal.aborted) return;
+      const requested = new Map([...rules.in.filters].filter(([filter]) => refused.includes(filter)));
+      const subscribe = encodeSubscribe(this.#freePacketId(), requested, version, () => 'always');
+      const codes = await new Promise<readonly number[]>((resolve) =>
+        this.#request(subscribe, 'suback', (ack) => resolve(ack.codes)),
+      );
+      refused = [...requested.keys()].filter((_, at) => (codes[at] ?? FAILURE) >= FAILURE);
+      if (refused.length < requested.size && !signal.aborted)
+        established(new Map([...rules.in.filters].filter(([filter]) => !refused.includes(filter))), refused);
+    }
   }
 
   async #syncRetained(session: Pick<RetainedSyncOptions, 'subscribed' | 'replayed' | 'sessionPresent'>): Promise<void> {

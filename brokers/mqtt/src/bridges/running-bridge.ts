@@ -4,8 +4,10 @@ import { type BrokerContext, type Logger, sleep } from '@robustmq/core';
 import { Backoff, errorMessage, settlesWithin } from '@robustmq/core/internal';
 import type { MqttSettings } from '../settings.ts';
 import { Backlog } from './backlog.ts';
+import { BridgeRetention } from './bridge-retention.ts';
 import type { BridgeCounters } from './counters.ts';
 import { BridgeDeadLetters } from './dead-letters.ts';
+import { countDiscarded } from './discarded-backlog.ts';
 import { HeldLog } from './held/log.ts';
 import type { LocalClient } from './local-client.ts';
 import type { LoopMarks } from './loop-marks.ts';
@@ -48,6 +50,7 @@ export class RunningBridge {
   lastError: { readonly message: string; readonly at: number } | undefined;
   /** Resolves when the local session is open for the first time, or the first attempt has failed. */
   readonly started: Promise<void>;
+  readonly retention: BridgeRetention;
   #onStarted: (() => void) | undefined;
   readonly #options: RunningBridgeOptions;
   readonly #rules: { readonly in: TopicRules; readonly out: TopicRules };
@@ -70,6 +73,7 @@ export class RunningBridge {
     this.#options = options;
     this.#rules = { in: new TopicRules(settings.topics, 'in'), out: new TopicRules(settings.topics, 'out') };
     this.#backlog = new Backlog({ storage: ctx.storage, logger, skipped: counters.skipped });
+    this.retention = new BridgeRetention(ctx, settings);
     this.#refusals = new Refusals(settings.dropRefusedAfterMs);
     const report = (problem: string): void => this.#reportAboutMessage(problem);
     this.#deadLetters = new BridgeDeadLetters({ ctx, name: settings.name, counters, report });
@@ -154,7 +158,7 @@ export class RunningBridge {
       isSubscribed: this.#isSubscribed,
       syncedAt,
       sessionLost: () => (this.#isSubscribed = false),
-      established: (subscribed, refused) => this.#established(row, subscribed, refused),
+      established: (subscribed, refused) => this.#established(subscribed, refused),
     });
     this.#remote = remote;
     const why = await remote.ended;
@@ -190,12 +194,17 @@ export class RunningBridge {
       return this.#refusals.needsAck(() => this.#rules.out.rename(topic) ?? '', this.#options.ctx.clock.monotonic());
     });
     local.onSkipped((shard, from, to) => this.#backlog.countSkipped(shard, from, to));
+    local.onEventDropped((name) => this.#options.counters.drop('out', 'link_down', name));
     void local.ended.then((why) => this.#local === local && this.#remote?.close(why));
     await local.resume(this.#options.localClientId, this.#rules.out.filters);
     if (!local.isResumed) this.#refusals.clear();
     await local.storeFilters();
     if (local.hasEnded) throw new Error(await local.ended);
     this.#isOpen = true;
+    const counting = { ...this.#options, signal: this.#stop.signal, mayRead: (name: string) => local.mayRead(name) };
+    countDiscarded(local.storedBacklog, this.#rules.out.filters, counting).catch((error: unknown) =>
+      this.#report(`the backlog of a removed rule was discarded, and cannot be counted: ${errorMessage(error)}`),
+    );
     return local;
   }
 
@@ -205,17 +214,19 @@ export class RunningBridge {
     this.#local = undefined;
   }
 
-  #established(row: StoredRow, subscribed: Filters, refused: readonly string[]): void {
+  #established(subscribed: Filters, refused: readonly string[]): void {
     const { ctx, settings, logger, rows } = this.#options;
+    if (!this.isConnected) {
+      this.since = ctx.clock.wall();
+      logger.info({ address: settings.address }, 'a bridge is connected');
+    }
     this.isConnected = true;
     this.#isSubscribed = true;
     this.#hasRefusedFilters = refused.length > 0;
-    this.since = ctx.clock.wall();
-    logger.info({ address: settings.address }, 'a bridge is connected');
     if (refused.length > 0) this.#report(`the other broker refused the subscription to ${refused.join(', ')}`);
-    if (JSON.stringify([...subscribed]) === JSON.stringify(row.subscribed)) return;
-    rows
-      .replace(settings.name, row, { ...row, subscribed: [...subscribed] })
+    const isStored = (row: StoredRow): boolean => JSON.stringify([...subscribed]) === JSON.stringify(row.subscribed);
+    this.#ownRow()
+      .then((row) => isStored(row) || rows.replace(settings.name, row, { ...row, subscribed: [...subscribed] }))
       .catch((err) => logger.debug({ err }, "a bridge's subscriptions were not stored; it will subscribe again"));
   }
 
@@ -245,6 +256,10 @@ export class RunningBridge {
     while (!this.#stop.signal.aborted) {
       const local = this.#isOpen && this.#local?.hasEnded === false ? this.#local : undefined;
       const shards = local === undefined ? 0 : await this.#backlog.measure(local, this.held);
+      if (local?.hasEnded === false)
+        await this.retention
+          .update(this.#backlog.floors)
+          .catch((error: unknown) => this.#report(`its hold cannot be stored: ${errorMessage(error)}`));
       await this.#sleep(Math.max(MEASURE_INTERVAL_MS, shards * MEASURE_MS_PER_SHARD));
     }
   }

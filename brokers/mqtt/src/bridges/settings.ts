@@ -7,6 +7,7 @@ export interface BridgeSettings {
   readonly address: string;
   readonly topics: readonly BridgeTopic[];
   readonly mqttOnly?: boolean;
+  readonly hold?: boolean;
   readonly protocolVersion: 'mqttv50' | 'mqttv311';
   readonly remoteClientId?: string;
   readonly remoteUsername?: string;
@@ -109,6 +110,7 @@ export const bridgesSchema: JsonSchema = {
         description: 'What to exchange; the first rule that matches a message applies.',
         items: TOPIC,
       },
+      hold: { type: 'boolean', description: "Keep unsent messages beyond their topic's retention." },
       mqttOnly: {
         type: 'boolean',
         description:

@@ -1,7 +1,10 @@
-import { silentLogger } from '@robustmq/core';
+import { silentLogger, systemClock } from '@robustmq/core';
+import { readerHoldsOn } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { applyRetention } from '../../../../core/src/shard/retention.ts';
 import { Link, numbered } from '../../../../test/support/bridge-site.ts';
+import { firstRecords } from '../../../common/src/queue/peek.ts';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';
 import { Backlog } from '../../src/bridges/backlog.ts';
 import { startOn } from '../start-broker.ts';
@@ -12,10 +15,10 @@ afterEach(closeWorlds);
 const QUEUED = 10;
 
 /** A node on which the first message to `s/a` creates the topic, and a hub behind a link that can be cut. */
-async function openSite() {
+async function openSite(hubOptions = {}) {
   const { storage } = (await new World().host()).node;
   const meta = new MemoryMeta();
-  const hub = await openHub();
+  const hub = await openHub(hubOptions);
   const link = await Link.open(Number(hub.address.split(':')[1]));
   onTestFinished(() => link.close());
   const shard = () => storage.shards(storage.topic('short'))[0];
@@ -25,6 +28,7 @@ async function openSite() {
     const client = await openClient(started.port);
     return {
       ...started,
+      client,
       publish: (count, from = 0) => client.publish('s/a', numbered(count, from)),
       until: (wanted) => expect.poll(() => started.broker.clients.bridges()).toMatchObject([wanted]),
     };
@@ -123,4 +127,92 @@ test('unacknowledged messages are counted once their shard answers, if it did no
   await shard().trim(90);
   await backlog.measure(local);
   expect(skipped.value).toBe(50);
+});
+
+test('with hold, retention waits for a bridge, also while it is stopped, until the setting is removed', async () => {
+  const { storage, hub, link, shard, start } = await openSite();
+  const holding = [{ ...bridgeTo(link.address, 'out', ['s/#']), hold: true }];
+  const holds = () => readerHoldsOn(storage.topic('short'));
+  link.cut();
+  const first = await start(holding);
+  await first.publish(100);
+  await expect.poll(holds).toHaveLength(1);
+  await shard().log.rollNow();
+  await first.publish(1, 100);
+  await first.broker.close();
+  await storage.alterTopic('short', { retention: { bytes: 1 } });
+  await applyRetention(shard().log);
+  link.restore();
+  const second = await start(holding);
+  await expect.poll(() => hub.accepted).toEqual(numbered(101));
+  await second.broker.close();
+  await start();
+  await expect.poll(holds).toEqual([]);
+  await applyRetention(shard().log);
+  expect(await shard().offsets()).toMatchObject({ logStart: 100 });
+});
+
+test('without hold, the node warns before retention overtakes a bridge', async () => {
+  const { storage, link, shard, start } = await openSite();
+  link.cut();
+  const first = await start();
+  await first.publish(100);
+  await first.broker.close();
+  const [{ bytes }] = await shard().segments();
+  await storage.alterTopic('short', { retention: { bytes: bytes + 1 } });
+  const { broker } = await start();
+  await expect.poll(() => broker.statusWarnings()).toMatchObject([{ code: 'BACKLOG_NEAR_RETENTION', where: 'short' }]);
+});
+
+test('the backlog of a name that no rule matches any more is counted', async () => {
+  const { hub, link, start } = await openSite();
+  const first = await start();
+  await first.publish(1);
+  await first.until({ sent: 1, lag: 0 });
+  link.cut();
+  await first.until({ state: 'disconnected' });
+  await first.client.publish('s/b', 'kept');
+  await first.publish(30, 1);
+  await first.broker.close();
+  link.restore();
+  const second = await start([bridgeTo(link.address, 'out', ['s/b'])]);
+  await second.until({ sent: 1, dropped: 30 });
+  expect(hub.accepted).toEqual(['0', 'kept']);
+});
+
+test('a refused subscription is requested again on the same connection', async () => {
+  let refusals = 2;
+  const { hub, start } = await openSite({
+    grant: ({ topic, qos }) => (topic === 's/b' && refusals-- > 0 ? 0x87 : qos),
+  });
+  await start([bridgeTo(hub.address, 'in', ['s/a', 's/b'])]);
+  const requests = () => hub.received('subscribe').map(({ subscriptions }) => subscriptions.map(({ topic }) => topic));
+  await expect.poll(requests).toEqual([['s/a', 's/b'], ['s/b'], ['s/b']]);
+  expect(hub.received('connect')).toHaveLength(1);
+});
+
+test('an incoming message that mqttOnly excludes gets a dead letter that cannot be retried', async () => {
+  const { storage, hub, start } = await openSite();
+  const orders = await storage.ensureTopic('orders');
+  const node = await start([{ ...bridgeTo(hub.address, 'in'), mqttOnly: true }]);
+  await node.until({ state: 'connected' });
+  hub.send({ cmd: 'publish', topic: 'orders', payload: 'x', qos: 1, messageId: 1 });
+  await expect.poll(() => hub.received('puback')).toHaveLength(1);
+  const read = (topic) => firstRecords(storage.shard(topic, 0), 0, 9, { clock: systemClock, logger: silentLogger });
+  const [{ value, headers }] = await read(storage.topic('.bridge-dead.hub'));
+  const source = headers.find(({ key }) => key === 'robust.dead.topic').value;
+  expect([value, source].map((bytes) => `${Buffer.from(bytes)}`)).toEqual(['x', '$SYS']);
+  expect(await read(orders)).toEqual([]);
+  await node.until({ dropped: 1, received: 0 });
+});
+
+test('client events that wait for the link are counted when the session that holds them ends', async () => {
+  const { storage, link } = await openSite();
+  link.cut();
+  const bridges = [bridgeTo(link.address, 'out', ['$SYS/brokers/#'])];
+  const node = await startOn(storage, { bridges, maxQueuedMessages: 1 }, { meta: new MemoryMeta() });
+  for (let clients = 0; clients < 4; clients++) await openClient(node.port, 's/a');
+  await node.broker.close();
+  // the last of the series, which is that of outgoing messages and `link_down`
+  expect(node.metric('robust_mqtt_bridge_dropped_total')).toBeGreaterThan(2);
 });

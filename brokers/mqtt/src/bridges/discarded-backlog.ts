@@ -1,0 +1,78 @@
+/** Counts the backlog that a bridge gives up because its rules were edited. */
+import { filterCovers, fromRecord, TopicMapping } from '@robustmq/broker-common';
+import { RecordReader, readSkippingTrimmed } from '@robustmq/broker-common/internal';
+import { type BrokerContext, Pace, type Shard, type StoredRecord } from '@robustmq/core';
+import { shardAt } from '../session/persistent-session.ts';
+import type { StoredFilter, StoredShardOffset } from '../session/records.ts';
+import type { MqttSettings } from '../settings.ts';
+import type { BridgeCounters } from './counters.ts';
+import type { Filters } from './topic-rules.ts';
+
+const READ_BYTES = 1024 * 1024;
+const MAX_CONCURRENT_LOOKUPS = 16;
+
+/** A session as it was stored before the edit. */
+export interface StoredBacklog {
+  readonly filters: readonly StoredFilter[];
+  readonly next: readonly StoredShardOffset[];
+}
+
+interface Options {
+  readonly ctx: BrokerContext<MqttSettings>;
+  readonly counters: BridgeCounters;
+  readonly localClientId: string;
+  readonly signal: AbortSignal;
+  mayRead(name: string): boolean;
+}
+
+/** @throws as a read */
+export async function countDiscarded(
+  { filters, next }: StoredBacklog,
+  configured: Filters,
+  options: Options,
+): Promise<void> {
+  const { ctx, counters, localClientId, mayRead } = options;
+  const kept = [...configured.keys()];
+  const isKept = (name: string): boolean => kept.some((filter) => filterCovers(filter, name));
+  // messages of QoS 0 are not kept for a link that is down, so they are no backlog
+  const removed = filters.filter(({ filter, qos }) => qos > 0 && !isKept(filter));
+  if (removed.length === 0) return;
+  const mapping = new TopicMapping(ctx.config.mappings, ctx.config.catchAll);
+  // the ends come first, because later messages were never part of the backlog
+  const ranges = await new Pace(ctx.clock).map(
+    next,
+    async (place) => {
+      const shard = shardAt(ctx.storage, place);
+      return shard === undefined ? [] : [{ shard, from: place[2], to: (await shard.offsets()).lastStable }];
+    },
+    MAX_CONCURRENT_LOOKUPS,
+  );
+  for (const { shard, from, to } of ranges.flat()) {
+    const starts = removed.map(({ filter, since }) => ({
+      filter,
+      start: since?.find(([topicId, index]) => topicId === shard.topic.id && index === shard.index)?.[2] ?? from,
+    }));
+    for await (const record of recordsBetween(shard, from, to, options)) {
+      const { message, client } = fromRecord(shard.topic, record, mapping) ?? {};
+      if (message === undefined || message.qos === 0 || client === localClientId) continue;
+      const { topic } = message;
+      const wasDue = starts.some(({ filter, start }) => record.offset >= start && filterCovers(filter, topic));
+      if (wasDue && !isKept(topic) && mayRead(topic)) counters.drop('out', 'no_rule', topic, 'its rule was removed');
+    }
+  }
+}
+
+async function* recordsBetween(
+  shard: Shard,
+  from: number,
+  to: number,
+  { ctx, signal }: Options,
+): AsyncGenerator<StoredRecord> {
+  const pace = new Pace(ctx.clock);
+  for (let at = from; at < to && !signal.aborted; ) {
+    const read = await readSkippingTrimmed(shard, at, { maxBytes: READ_BYTES, isolation: 'stable' });
+    const reader = new RecordReader(read, at, { logger: ctx.logger });
+    while (reader.next !== undefined) yield* (await reader.take(pace)).filter(({ offset }) => offset < to);
+    at = Math.max(read.next, at + 1);
+  }
+}
