@@ -280,7 +280,7 @@ const queues = [
     audit: '"maxDeliveries":7',
     effect: (a) => a.exists(`queues/${a.group}`),
   }),
-  route('PATCH /api/v1/queues/{name}', ['alter-configs group', 'alter cluster'], {
+  route('PATCH /api/v1/queues/{name}, hold', ['alter-configs group', 'alter cluster'], {
     params: group,
     body: { hold: true },
     audit: '"hold":true',
