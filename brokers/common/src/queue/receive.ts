@@ -48,6 +48,8 @@ const MIN_SCAN_MS = 1000;
 export interface ReceiveOptions {
   /** The consumer that will hold the messages. Only it can settle them. */
   readonly consumer: string;
+  /** Identifies a client that sends no heartbeats, so that it counts as a consumer for a while. */
+  readonly poller?: string | undefined;
   readonly max: number;
   /** Limit on the size of stored batches. The first batch is returned even if it is larger. */
   readonly maxBytes: number;
@@ -61,6 +63,8 @@ export interface ReceiveOptions {
    * set explicitly.
    */
   readonly defaults?: Partial<QueueSettings> & { readonly deadLetterTopic: string };
+  /** @internal Start offsets by shard, for a topic that the queue has not read yet. They override `from`. */
+  readonly startsIn?: ((topic: Shard['topic']) => Promise<ReadonlyMap<number, number>>) | undefined;
   readonly signal?: AbortSignal;
   /**
    * @internal Awaited before messages are read and taken, with a name for the engine instances involved. The function
@@ -104,15 +108,17 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
   const { signal } = options;
   const began = clock.monotonic();
   const pace = new Pace(clock);
-  for (;;) {
+  for (let isFirstRound = true; ; isFirstRound = false) {
     const { settings, windows } = await receiver.look(shards);
     const received: Received[] = [];
     const failed: Receipt['failed'][number][] = [];
     const left = { max: options.max, maxBytes: options.maxBytes };
     const budget = { bytes: MAX_DECODED_BYTES };
     let hasRead = false;
+    const skipsRetries = isFirstRound && windows.some((window) => window?.prefersNew);
     const wanted = shards.flatMap((shard, at) => {
-      const from = windows[at]?.wanted ?? null;
+      const window = windows[at];
+      const from = skipsRetries && window?.prefersNew ? window.next : (window?.wanted ?? null);
       return from === null ? [] : [{ shard, from, isolation: 'stable' as const }];
     });
     const { positions, isMixed } = await withInstances(clock, wanted);
@@ -141,6 +147,7 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
       }
     }
     if (received.length === 0) release?.();
+    if (skipsRetries && received.length + failed.length === 0) continue;
     const passedMs = clock.monotonic() - began;
     // an empty result would claim that the skipped shards have no messages
     const leftMs =

@@ -7,10 +7,16 @@ export interface QueueSettings {
   readonly maxDeliveries?: number;
   /** `key`: only the oldest unfinished message of each key is delivered. */
   readonly order: 'none' | 'key';
+  /** Retention, compaction and expiry remove no record that the queue has not finished. */
+  readonly hold?: boolean;
   /** Where the queue starts in a topic that it has not read yet. */
   readonly from: 'latest' | 'earliest';
   /** Overrides the topic's setting. Only brokers may set it, because it allows writing to any topic. */
   readonly deadLetterTopic?: string;
+  /** The retry delays that RocketMQ's push consumers are told to use. The queue only stores them. */
+  readonly retryPolicy?:
+    | { readonly delaysMs: readonly number[] }
+    | { readonly initialMs: number; readonly maxMs: number; readonly multiplier: number };
 }
 
 /** Changes to a queue's settings. `null` resets a setting to its default. */

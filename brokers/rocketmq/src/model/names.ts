@@ -5,7 +5,7 @@
 import { RocketError } from '../errors.ts';
 
 const RETRY_PREFIX = '%RETRY%';
-const DLQ_PREFIX = '%DLQ%';
+export const DLQ_PREFIX = '%DLQ%';
 const TOPIC_PATTERN = /^[\w.-]{1,249}$/;
 const PLAIN_NAME_PATTERN = /^[\w-]+$/;
 
@@ -55,7 +55,8 @@ export function quoted(text: string): string {
   return JSON.stringify(text.slice(0, 300));
 }
 
-function toTopicName(name: string): string | undefined {
+/** Undefined if the name is invalid. */
+export function toTopicName(name: string): string | undefined {
   if (name.length > 249) return undefined;
   if (PLAIN_NAME_PATTERN.test(name)) return name;
   const stored = name.replaceAll('%', '.').replaceAll('|', '.-.');

@@ -50,14 +50,19 @@ export const groupHandlers: Handlers = {
     return json({ consumerIdList: [...new Set(members.map(({ clientId }) => clientId))] });
   },
 
-  [Request.LOCK_BATCH_MQ]: async (request, caller, { model, signal }) => {
-    const held = await model.lock(caller, ...lockIn(request), signal);
+  [Request.LOCK_BATCH_MQ]: async (request, caller, { model, signal, registrations }) => {
+    const [group, clientId, queues] = lockIn(request);
+    const held = await model.lock(caller, group, clientId, queues, signal);
+    registrations.setLocked(group, queues, false);
+    registrations.setLocked(group, held, true);
     return json({ lockOKMQSet: held.map(messageQueue) });
   },
 
-  [Request.UNLOCK_BATCH_MQ]: async (request, caller, { model, commits }) => {
+  [Request.UNLOCK_BATCH_MQ]: async (request, caller, { model, commits, registrations }) => {
     await commits.settled();
-    await model.unlock(caller, ...lockIn(request));
+    const [group, clientId, queues] = lockIn(request);
+    await model.unlock(caller, group, clientId, queues);
+    registrations.setLocked(group, queues, false);
     return EMPTY_SUCCESS;
   },
 };
