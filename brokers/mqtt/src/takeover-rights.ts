@@ -36,8 +36,12 @@ export class TakeoverRights {
     const shareRight = (...users: Principal[]): boolean =>
       names.some((name) => OPERATIONS.some((operation) => users.every((user) => allows(user, operation, name))));
     const reads = filters.map((written) => sharedParts(written).filter ?? written);
-    if (owner === undefined)
-      return this.#hasRights(newcomer) || reads.some((filter) => allows(newcomer, 'read', filter));
+    if (owner === undefined) {
+      // its client may have got a login with fewer rights, so a part of its subscriptions is enough
+      if (reads.some((filter) => [filter, ...samples(filter)].some((name) => allows(newcomer, 'read', name))))
+        return true;
+      return reads.every((filter) => filter === '#') && this.#hasRights(newcomer);
+    }
     const lacks = (operation: Operation, name: string): boolean =>
       allows(owner, operation, name) && !allows(newcomer, operation, name);
     if (willTopic !== undefined && lacks('write', willTopic)) return false;

@@ -14,7 +14,7 @@ const connect = ({ port }, username, options = {}, id = 'billing') =>
 
 async function startNodes(count) {
   const rule = { effect: 'allow', host: '*', operation: 'all', resource: 'mqtt-topic' };
-  const rules = Object.entries(RIGHTS).map(([user, name]) => ({ ...rule, user, name }));
+  const rules = Object.entries({ ...RIGHTS, anonymous: 'pay/#' }).map(([user, name]) => ({ ...rule, user, name }));
   const settings = { anonymous: 'none', external: 'none', rules };
   const access = new Access({ clock: systemClock, random: systemRandom, logger: silentLogger, settings });
   await access.open(new MemoryMeta());
@@ -59,6 +59,16 @@ describe.each([1, 3])('on %i nodes, a user whose rights do not cover a session',
     await owner.publish('pay/status', 'alive');
     await (await connect(nodes.at(-1), 'rotated', session)).publish('pay/status', 'rotated');
     expect(await watcher.take(3)).toEqual(['alive', 'will', 'rotated']);
+  });
+
+  test("cannot delete an anonymous client's backlog", async () => {
+    const nodes = await startNodes(count);
+    const owner = await Peer.connect(nodes[0].port, 'billing', PERSISTENT);
+    await owner.subscribe('pay/#');
+    await owner.leave();
+    await (await connect(nodes[0], 'old', {}, 'writer')).publish('pay/new', 'kept');
+    await expectRefused(nodes, ['nobody', 'disjoint']);
+    expect(await (await connect(nodes[0], 'old', PERSISTENT)).take(1)).toEqual(['kept']);
   });
 
   test('cannot displace a publisher, and cannot reserve a client id without rights', async () => {
