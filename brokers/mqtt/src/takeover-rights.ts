@@ -1,4 +1,5 @@
 import { Access, type TopicMapping } from '@robustmq/broker-common';
+import { AmqpPermissions } from '@robustmq/broker-common/internal';
 import type { BrokerContext, Principal } from '@robustmq/core';
 import type { Holder } from './session/holder.ts';
 import { sharedParts } from './session/shared-filter.ts';
@@ -28,7 +29,7 @@ export class TakeoverRights {
     this.#allows = allows;
   }
 
-  mayReplace(newcomer: Principal, { principal: owner, filters, willTopic }: Holder): boolean {
+  mayReplace(newcomer: Principal, { principal: owner, filters, willTopic, isConnected = true }: Holder): boolean {
     const allows = this.#allows;
     const patterns = this.#patternsOf(owner === undefined ? [newcomer] : [newcomer, owner]);
     const samples = (filter: string): string[] => patterns.flatMap((pattern) => commonName(filter, pattern) ?? []);
@@ -42,6 +43,18 @@ export class TakeoverRights {
         return true;
       return reads.every((filter) => filter === '#') && this.#hasRights(newcomer);
     }
+    if (!isConnected && filters.length === 0 && willTopic === undefined)
+      return this.#hasRights(newcomer) || shareRight(newcomer);
+    // a pattern has no sample names, so the newcomer needs the same one, or all that the session may use
+    const covers = (operation: Operation, filter: string): boolean => {
+      const pattern = this.#keyPatternOf(owner, operation);
+      const theirs = this.#keyPatternOf(newcomer, operation);
+      const sample = commonName(filter, '#') ?? filter;
+      if (pattern === undefined || allows(owner, operation, sample)) return true;
+      return pattern === theirs || allows(newcomer, operation, sample);
+    };
+    if (!reads.every((filter) => covers('read', filter))) return false;
+    if (isConnected && !covers('write', '#')) return false;
     const lacks = (operation: Operation, name: string): boolean =>
       allows(owner, operation, name) && !allows(newcomer, operation, name);
     if (willTopic !== undefined && lacks('write', willTopic)) return false;
@@ -50,6 +63,12 @@ export class TakeoverRights {
         return false;
     if (shareRight(owner)) return shareRight(owner, newcomer);
     return this.#hasRights(newcomer) || (shareRight(newcomer) && !this.#hasRights(owner));
+  }
+
+  #keyPatternOf({ name, clientId }: Principal, operation: Operation): string | undefined {
+    const permissions = AmqpPermissions.of(this.#access);
+    const exchange = permissions?.mqttExchange;
+    return exchange && permissions?.get(name)?.keyPattern(operation, exchange, clientId)?.[1];
   }
 
   #hasRights(principal: Principal): boolean {

@@ -56,6 +56,29 @@ test('over MQTT, a permission reaches no topic, queue, $SYS or denied name, and 
     expect(await device.next(20_000)).toMatchObject({ cmd: 'disconnect', reasonCode: 0x87 });
   }));
 
+test('a client id passes only to a user with the same topic permission, unless its session is empty', () =>
+  withNode({ sets }, async (node) => {
+    for (const [user, pattern] of Object.entries({ old: '^a\\.', rotated: '^a\\.', other: '^b\\.' }))
+      await importUser(
+        node,
+        user,
+        {},
+        { topic_permissions: [{ user, vhost: '/', exchange: 'amq.topic', write: pattern, read: pattern }] },
+      );
+    const persistent = { clean: false, properties: { sessionExpiryInterval: 600 } };
+    const codeOf = async (user, id) => (await deviceOn(node, user, id)).connack.reasonCode;
+    await deviceOn(node, 'old', 'clean');
+    for (const filter of ['a/#', '+/x', '#']) {
+      const owner = await deviceOn(node, 'old', filter, persistent);
+      await owner.subscribe(filter);
+      await owner.leave();
+    }
+    for (const id of ['clean', 'a/#', '+/x', '#'])
+      expect([await codeOf('other', id), await codeOf('rotated', id)], id).toEqual([0x87, 0]);
+    await (await deviceOn(node, 'other', 'empty', persistent)).leave();
+    await expect.poll(() => codeOf('old', 'empty')).toBe(0);
+  }));
+
 test('without amqpVirtualHost, the import and the refusal name that setting', () =>
   withNode({ sets: sets.slice(0, 1) }, async (node) => {
     expect((await importUser(node, 'app')).warnings).toContainEqual(expect.stringMatching(/^app: .*amqpVirtualHost/));

@@ -1,4 +1,4 @@
-import { recordOf } from '@robustmq/broker-common';
+import { deliveredRecordOf, type OnOmitted, omissionsIn } from '@robustmq/broker-common/internal';
 import { expiresAt, type RecordCursor, type RecordHeader, type Shard, type StoredRecord } from '@robustmq/core';
 import { type Message, tableSizeInMemory } from '../model/message.ts';
 import { toMessage } from '../record/record.ts';
@@ -19,20 +19,25 @@ interface Envelope {
 export class ItemReader {
   readonly #shard: Shard;
   readonly #spec: QueueSpec;
+  readonly #omitted: OnOmitted;
   #last: { readonly stored: Uint8Array; readonly envelope: Envelope } | undefined;
 
-  constructor(shard: Shard, spec: QueueSpec) {
+  constructor(shard: Shard, spec: QueueSpec, storage: object) {
+    this.#omitted = omissionsIn(storage, shard);
     this.#shard = shard;
     this.#spec = spec;
   }
 
   at(cursor: RecordCursor): Item {
     const { value, bytes, end } = cursor;
-    if (value === null || cursor.hasKey) return this.ofRecord(recordOf(cursor));
+    if (value === null || cursor.hasKey) return this.ofRecord(deliveredRecordOf(cursor, this.#omitted));
     // the headers follow the value
     const from = value.byteOffset - bytes.byteOffset + value.length;
     if (this.#last === undefined || !equalsRange(this.#last.stored, bytes, from, end))
-      this.#last = { stored: bytes.subarray(from, end), envelope: this.#envelopeOf(recordOf(cursor)) };
+      this.#last = {
+        stored: bytes.subarray(from, end),
+        envelope: this.#envelopeOf(deliveredRecordOf(cursor, this.#omitted)),
+      };
     return this.#itemOf(this.#last.envelope, cursor, value);
   }
 
@@ -42,7 +47,7 @@ export class ItemReader {
   }
 
   #envelopeOf(record: StoredRecord): Envelope {
-    const message = toMessage(record, this.#spec.identity.name);
+    const message = toMessage(record, this.#spec.identity.name, this.#omitted);
     let bytes = record.key?.length ?? 0;
     for (const { key, value } of record.headers) bytes += key.length + (value?.length ?? 0);
     const weight = ITEM_OVERHEAD_BYTES + Math.max(bytes, tableSizeInMemory(message.properties.headers));

@@ -347,7 +347,7 @@ export class LogBacking implements Backing {
       storage.shard(topic, this.readyLists.length),
       this.#spec,
       this.#ownership,
-      this.#shared.readAhead,
+      this.#shared,
     );
     this.#epoch ??= await this.#beginEpoch();
     let stored = await progress.resume(readyList.shard);

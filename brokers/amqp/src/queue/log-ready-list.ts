@@ -12,6 +12,7 @@ import type { BacklogCount } from '@robustmq/broker-common/internal';
 import type { BatchHeader, Clock, MemoryShare, Shard, ShardOffsets, UnreadRange } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import { copyOf } from '../record/record.ts';
+import type { QueueServices } from './backing.ts';
 import { DEATH_REASONS, type DeathReason } from './death.ts';
 import { expiryOf } from './expiry.ts';
 import { ItemReader } from './item-reader.ts';
@@ -51,6 +52,7 @@ export class LogReadyList extends ReadyList {
    */
   isHeadOnDisk = false;
   readonly #spec: QueueSpec;
+  readonly #storage: QueueServices['storage'];
   readonly #ownership: Ownership;
   readonly #readAhead: MemoryShare;
   #readTo = 0;
@@ -86,8 +88,9 @@ export class LogReadyList extends ReadyList {
    */
   #taken: number[] = [];
 
-  constructor(shard: Shard, spec: QueueSpec, ownership: Ownership, readAhead: MemoryShare) {
+  constructor(shard: Shard, spec: QueueSpec, ownership: Ownership, { readAhead, storage }: QueueServices) {
     super();
+    this.#storage = storage;
     this.#readAhead = readAhead;
     this.shard = shard;
     this.#spec = spec;
@@ -187,7 +190,7 @@ export class LogReadyList extends ReadyList {
       this.#countedTo = backlog.to;
       this.#anchor = backlog.anchor;
     }
-    const reader = new ItemReader(this.shard, this.#spec);
+    const reader = new ItemReader(this.shard, this.#spec, this.#storage);
     this.#copiedTo = this.#agedTo = stored.next;
     const returns = new Map(stored.unfinished);
     const held = new Map(stored.held);
@@ -221,7 +224,7 @@ export class LogReadyList extends ReadyList {
    */
   async fill(isBusy: boolean, isLimited: boolean): Promise<void> {
     const items: Item[] = [];
-    const reader = new ItemReader(this.shard, this.#spec);
+    const reader = new ItemReader(this.shard, this.#spec, this.#storage);
     let weight = 0;
     const { next, end } = await readLog(this.shard, this.#readTo, isBusy ? READ_BYTES : 1, (cursor) => {
       if (weight >= (isBusy ? MAX_READ_WEIGHT : 1)) return false;
@@ -338,7 +341,7 @@ export class LogReadyList extends ReadyList {
 
   /** Reads unloaded messages, by offset, except those whose records were deleted. May run during other reads. */
   async reload(offsets: readonly number[], clock: Clock): Promise<Map<number, Message>> {
-    const reader = new ItemReader(this.shard, this.#spec);
+    const reader = new ItemReader(this.shard, this.#spec, this.#storage);
     const messages = new Map<number, Message>();
     const sorted = offsets.toSorted((a, b) => a - b);
     for await (const records of recordsAt(this.shard, sorted, { clock, gone() {} }))

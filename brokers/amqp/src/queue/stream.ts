@@ -1,6 +1,5 @@
 /** `x-queue-type: stream`: each consumer reads the log independently on its own node, and reading removes nothing. */
-import { recordOf } from '@robustmq/broker-common';
-import { newQueueCounters, type QueueCounters } from '@robustmq/broker-common/internal';
+import { deliveredRecordOf, newQueueCounters, omissionsIn, type QueueCounters } from '@robustmq/broker-common/internal';
 import { lagFrom, Pace, type Shard, type StoredRecord, sleep, type Topic } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
@@ -120,6 +119,7 @@ export class Stream implements QueueServer {
   ): Promise<void> {
     const { storage, clock, logger } = this.#shared;
     const shard = this.shard;
+    const omitted = omissionsIn(storage, shard);
     const pace = new Pace(clock);
     for (let from = start; !signal.aborted; ) {
       try {
@@ -127,7 +127,7 @@ export class Stream implements QueueServer {
         let bytes = 0;
         const { next } = await readLog(shard, from, READ_BYTES, (cursor) => {
           if (bytes >= MAX_READ_BYTES) return false;
-          records.push(recordOf(cursor));
+          records.push(deliveredRecordOf(cursor, omitted));
           bytes += 64 + (cursor.value?.length ?? 0);
           return true;
         });
@@ -150,7 +150,7 @@ export class Stream implements QueueServer {
   }
 
   #messageOf(record: StoredRecord): Message {
-    const message = toMessage(record, this.#spec.identity.name);
+    const message = toMessage(record, this.#spec.identity.name, omissionsIn(this.#shared.storage, this.shard));
     const headers = new Map(message.properties.headers).set(OFFSET_ARGUMENT, {
       type: 'l',
       value: BigInt(record.offset),

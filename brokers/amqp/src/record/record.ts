@@ -1,5 +1,5 @@
 /** Converts a message to a record and back. docs/records.md is the specification. */
-import { reportOmission } from '@robustmq/broker-common/internal';
+import type { OnOmitted } from '@robustmq/broker-common/internal';
 import { EXPIRY_HEADERS, type RecordHeader, type RecordToWrite } from '@robustmq/core';
 import { unpooledCopy } from '@robustmq/core/internal';
 import { MAX_CC_KEYS, MAX_STORED_VALUES } from '../limits.ts';
@@ -90,7 +90,7 @@ export function toRecord(message: Message, queue: string, timestamp: number): Re
  * Converts a record to a message. Never fails: a reserved header to which another writer gave an invalid value is
  * treated as an ordinary header. Headers beyond {@link MAX_STORED_VALUES} are left out.
  */
-export function toMessage(record: RecordToWrite, queue: string): Message {
+export function toMessage(record: RecordToWrite, queue: string, omitted?: OnOmitted): Message {
   const properties: { -readonly [Name in keyof Properties]: Properties[Name] } = {};
   const body = record.value ?? NO_BYTES;
   const message: { -readonly [Name in keyof Message]: Message[Name] } = {
@@ -136,7 +136,7 @@ export function toMessage(record: RecordToWrite, queue: string): Message {
     fields ??= new Map();
     fields.set(key, value === null ? { type: 'V', value } : { type: 'S', value });
   }
-  if (omitsHeaders || budget.valuesLeft < 0) reportOmission('headers');
+  if (omitsHeaders || budget.valuesLeft < 0) omitted?.('headers');
   if (record.key !== null)
     fields = (fields ?? new Map<string, FieldValue>()).set(KEY_HEADER, { type: 'S', value: record.key });
   if (fields !== undefined) properties.headers = fields;

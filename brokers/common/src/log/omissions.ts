@@ -1,4 +1,5 @@
-/** Reports what consumers did not get of stored records. Decoders have no node, so reports go to the whole process. */
+import type { Shard } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal';
 
 export const OMISSIONS = {
   batch: 'batches were skipped because they cannot be decoded, or exceed 64 MiB when decompressed',
@@ -8,16 +9,17 @@ export const OMISSIONS = {
 
 export type Omission = keyof typeof OMISSIONS;
 
-type Watcher = (kind: Omission, topic: string | undefined) => void;
+export type OnOmitted = (kind: Omission) => void;
 
-const watchers = new Set<Watcher>();
+/** Receives what a node's consumers did not get of stored records. */
+export class OmissionWatch {
+  readonly report: (kind: Omission, topic: string) => void;
 
-export function reportOmission(kind: Omission, topic?: string): void {
-  for (const watcher of watchers) watcher(kind, topic);
+  constructor(report: OmissionWatch['report']) {
+    this.report = report;
+  }
 }
 
-/** @returns a function that ends the watch */
-export function watchOmissions(watcher: Watcher): () => void {
-  watchers.add(watcher);
-  return () => watchers.delete(watcher);
+export function omissionsIn(storage: object, { topic }: Pick<Shard, 'topic'>): OnOmitted {
+  return (kind) => servicesOf(storage).get(OmissionWatch)?.report(kind, topic.name);
 }

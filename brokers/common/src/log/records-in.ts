@@ -11,7 +11,7 @@ import {
   type StoredRecord,
 } from '@robustmq/core';
 import { DecodeYielder } from '@robustmq/core/internal';
-import { reportOmission } from './omissions.ts';
+import type { OnOmitted } from './omissions.ts';
 
 /** For a batch up to this size, synchronous decompression is tried first. */
 const MAX_SYNC_BATCH_BYTES = 16_384;
@@ -65,12 +65,18 @@ function paced(cursor: RecordCursor): RecordCursor | Promise<RecordCursor> {
 
 export function recordOf(cursor: RecordCursor): StoredRecord {
   const { offset, timestamp, key, value } = cursor;
-  const headers = cursor.headers();
-  if (headers.length < cursor.headerCount) reportOmission('headers');
-  return { offset, timestamp, key, value, headers };
+  return { offset, timestamp, key, value, headers: cursor.headers() };
+}
+
+/** Like {@link recordOf}, for a record that goes to a consumer. */
+export function deliveredRecordOf(cursor: RecordCursor, omitted: OnOmitted | undefined): StoredRecord {
+  const record = recordOf(cursor);
+  if (record.headers.length < cursor.headerCount) omitted?.('headers');
+  return record;
 }
 
 export interface RecordReaderOptions {
+  readonly omitted?: OnOmitted;
   readonly maxDecompressedBytes?: number;
   /** If set, a batch that cannot be decoded is logged and skipped. */
   readonly logger?: Logger;
@@ -86,16 +92,9 @@ export class RecordReader {
   #from: number;
   readonly #batches: ReturnType<typeof batchesIn>;
   readonly #options: RecordReaderOptions;
-  readonly #topic: string | undefined;
   #cursor: RecordCursor | undefined;
 
-  constructor(
-    read: Pick<ShardRead, 'chunks' | 'aborted'>,
-    from: number,
-    options: RecordReaderOptions = {},
-    topic?: string,
-  ) {
-    this.#topic = topic;
+  constructor(read: Pick<ShardRead, 'chunks' | 'aborted'>, from: number, options: RecordReaderOptions = {}) {
     this.next = from;
     this.#from = from;
     this.#batches = batchesIn(read, from);
@@ -109,7 +108,7 @@ export class RecordReader {
 
   /** @throws BATCH_INVALID, unless it has a logger */
   async take(pace: Pace, maxSteps: number = PIECE_STEPS): Promise<StoredRecord[]> {
-    const { maxDecompressedBytes, logger } = this.#options;
+    const { maxDecompressedBytes, logger, omitted } = this.#options;
     const records: StoredRecord[] = [];
     let [steps, bytes] = [0, 0];
     for (;;) {
@@ -124,7 +123,7 @@ export class RecordReader {
           const turn = pace.step(cursor.steps);
           if (turn !== undefined) await turn;
           if (cursor.offset < this.#from) continue;
-          records.push(recordOf(cursor));
+          records.push(deliveredRecordOf(cursor, omitted));
           steps += cursor.steps;
           bytes += cursor.end - cursor.start;
           if (steps < maxSteps && bytes < PIECE_BYTES) continue;
@@ -134,8 +133,8 @@ export class RecordReader {
       } catch (err) {
         if (logger === undefined) throw err;
         const baseOffset = (batch ?? this.#cursor)?.header.baseOffset;
-        logger.warn({ topic: this.#topic, err, baseOffset }, 'skipping a batch whose records cannot be decoded');
-        reportOmission('batch', this.#topic);
+        logger.warn({ err, baseOffset }, 'skipping a batch whose records cannot be decoded');
+        omitted?.('batch');
         records.length = before;
         await pace.turn();
       }

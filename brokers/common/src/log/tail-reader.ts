@@ -11,12 +11,15 @@ import { isOpeningHere, peekAtOwner, settlesWithin } from '@robustmq/core/intern
 import { ShardOutage } from '../retry-until.ts';
 import { startOfEpoch } from './epoch-start.ts';
 import { followShard, LONG_POLL } from './follow-shard.ts';
+import type { OnOmitted } from './omissions.ts';
 import { RecordReader, sliceEnd } from './records-in.ts';
 
 /** Where to begin: at what is committed now, or at a known offset. */
 export type TailStart = 'end' | number;
 
 export interface TailReaderOptions {
+  /** @internal */
+  readonly omitted?: OnOmitted;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Size of one read, which is what the tail holds in memory before decompression. */
@@ -165,7 +168,7 @@ export class TailReader {
       take: async (read) => {
         this.#failing = false;
         this.#outage.note(undefined);
-        const reader = new RecordReader(read, this.#position, this.#options, this.shard.topic.name);
+        const reader = new RecordReader(read, this.#position, this.#options);
         const [decoding, pace] = [new Pace(clock, DECODE_SLICE_MS), new Pace(clock)];
         while (reader.next !== undefined && !this.stopped)
           await this.#deliver(await reader.take(decoding), reader.next ?? read.next, pace);

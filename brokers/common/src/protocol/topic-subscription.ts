@@ -15,6 +15,7 @@ import {
 } from '@robustmq/core';
 import type { Semaphore } from '@robustmq/core/internal';
 import { followShard, LONG_POLL } from '../log/follow-shard.ts';
+import { omissionsIn } from '../log/omissions.ts';
 import { RecordReader } from '../log/records-in.ts';
 import { retryUntil } from '../retry-until.ts';
 import { internalTopicError } from './topic-access.ts';
@@ -108,7 +109,7 @@ export class TopicSubscription {
     const { signal } = this.#stop;
     const { pace, logger, ready, deliver } = this.#subscriber;
     const read = await shard.read(from, { maxBytes: READ_BYTES, isolation: 'stable', signal });
-    const reader = new RecordReader(read, from, { logger }, shard.topic.name);
+    const reader = new RecordReader(read, from, { logger, omitted: omissionsIn(this.#ctx.storage, shard) });
     while (reader.next !== undefined)
       for (const record of await reader.take(pace)) {
         for (let wait = pace.turn() ?? ready(); wait !== undefined && !signal.aborted; wait = ready()) await wait;

@@ -16,8 +16,9 @@ import {
   sleep,
 } from '@robustmq/core';
 import { type LateReads, withInstances } from '@robustmq/core/internal';
+import { type OnOmitted, omissionsIn } from '../log/omissions.ts';
 import { readSkippingTrimmed, type SkippingRead } from '../log/read-shard.ts';
-import { batchesIn, openBatch, recordOf } from '../log/records-in.ts';
+import { batchesIn, deliveredRecordOf, openBatch } from '../log/records-in.ts';
 import { sizeOf } from '../state/target.ts';
 import { murmur2 } from '../topics/partitioner.ts';
 import type { Ask, Outlook } from './commands.ts';
@@ -177,7 +178,7 @@ function instancesOf(positions: readonly { readonly instance: string }[]): strin
 }
 
 async function takeFrom(
-  { queue, ask, clock, counters }: Receiver,
+  { queue, ask, clock, counters, storage }: Receiver,
   { shard, from }: { readonly shard: Shard; readonly from: number },
   read: SkippingRead,
   settings: QueueSettings,
@@ -185,7 +186,7 @@ async function takeFrom(
   budget: DecodeBudget,
   pace: Pace,
 ): Promise<Received> {
-  const { found, to } = await decode(read, from, budget, pace);
+  const { found, to } = await decode(read, from, budget, pace, omissionsIn(storage, shard));
   const now = deletionTime(clock);
   if (matches !== undefined)
     for (const [offset, { record }] of found) {
@@ -225,7 +226,7 @@ const DECODED_HEADER_BYTES = 128;
 type DecodeBudget = { bytes: number };
 
 /** Decodes at most one window of records. @throws BATCH_INVALID: a queue never skips what it cannot read */
-async function decode(read: SkippingRead, from: number, budget: DecodeBudget, pace: Pace) {
+async function decode(read: SkippingRead, from: number, budget: DecodeBudget, pace: Pace, omitted: OnOmitted) {
   const found = new Map<number, { readonly record: StoredRecord; readonly batch: Uint8Array }>();
   const isFull = (): boolean => found.size === WINDOW_SIZE || budget.bytes <= 0;
   for (const { chunk, at, header } of batchesIn(read, from)) {
@@ -237,7 +238,7 @@ async function decode(read: SkippingRead, from: number, budget: DecodeBudget, pa
       if (turn !== undefined) await turn;
       if (cursor.offset < from) continue;
       if (isFull()) return { found, to: cursor.offset };
-      const record = recordOf(cursor);
+      const record = deliveredRecordOf(cursor, omitted);
       found.set(cursor.offset, { record, batch });
       budget.bytes -= sizeOf(record) + DECODED_HEADER_BYTES * record.headers.length;
     }

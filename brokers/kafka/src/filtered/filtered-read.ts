@@ -1,5 +1,5 @@
 import { batchesIn, openBatch } from '@robustmq/broker-common';
-import { reportOmission } from '@robustmq/broker-common/internal';
+import { omissionsIn } from '@robustmq/broker-common/internal';
 import {
   type BatchHeader,
   type Isolation,
@@ -70,7 +70,7 @@ export class FilteredRead {
         if (!isStorageError(err, 'BATCH_INVALID')) throw err;
         const { baseOffset } = header;
         logger.warn({ topic: name, err, baseOffset }, 'a batch that cannot be decoded matches no filter');
-        reportOmission('batch', name);
+        omissionsIn(this.#context.services.storage, this)('batch');
       }
     }
     const newest = kept.at(-1);

@@ -13,7 +13,7 @@ type Request = RequestOf<typeof writeTxnMarkersSchema>;
 
 /**
  * For `kafka-transactions.sh abort`, with which an operator aborts a transaction that no coordinator knows about, such
- * as one in a topic restored from an archive. The producer of any other transaction is fenced, so that its commit fails.
+ * as one in a topic restored from an archive. The producer of any other transaction is fenced.
  */
 export const writeTxnMarkers: Api = defineApi(writeTxnMarkersSchema, async (request, context) => {
   const { services, principal, pace } = context;

@@ -8,6 +8,7 @@ export interface Holder {
   readonly principal: Principal | undefined;
   readonly filters: readonly string[];
   readonly willTopic: string | undefined;
+  readonly isConnected?: boolean;
 }
 
 /** Other nodes do not know the subscriptions of a clean session, so it counts as reading all that its user may. */
@@ -20,6 +21,7 @@ export function storedHolder(clientId: string, session: StoredSession, more: Ite
     principal: user === undefined ? undefined : { name: user, tenant: ANONYMOUS.tenant, clientId, ...login },
     filters: isBrief ? CLEAN_SESSION_FILTERS : [...filters, ...more].map(({ filter }) => filter),
     willTopic: will?.topic,
+    isConnected: session.away === undefined,
   };
 }
 

@@ -4,7 +4,7 @@
  */
 
 import { batchesIn } from '@robustmq/broker-common';
-import { readSkippingTrimmed, Semaphore } from '@robustmq/broker-common/internal';
+import { omissionsIn, readSkippingTrimmed, Semaphore } from '@robustmq/broker-common/internal';
 import {
   deletionTime,
   expiresAt,
@@ -60,6 +60,7 @@ export class PullService {
     }
     const now = deletionTime(ctx.clock);
     const { records, bytes } = await found.reading.take(ctx.clock, {
+      omitted: omissionsIn(ctx.storage, shard),
       max,
       maxBytes: clamp(request.maxBytes || MAX_BYTES, 1, MAX_BYTES),
       matches: (record) => expiresAt(record, shard.topic.settings) > now && (filter?.(record) ?? true),

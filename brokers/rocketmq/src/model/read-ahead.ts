@@ -2,7 +2,8 @@
  * A consumer pulls 32 messages at a time, often from one batch of thousands. Caching its position avoids reading or
  * decompressing anything twice.
  */
-import { batchesIn, openBatch, recordOf, sizeOf } from '@robustmq/broker-common';
+import { batchesIn, openBatch, sizeOf } from '@robustmq/broker-common';
+import { deliveredRecordOf, type OnOmitted } from '@robustmq/broker-common/internal';
 import {
   type Clock,
   nextOffset,
@@ -26,6 +27,7 @@ const TTL_MS = 1000;
 export interface TakeOptions {
   readonly max: number;
   readonly maxBytes: number;
+  readonly omitted?: OnOmitted;
   matches(record: StoredRecord): boolean;
 }
 
@@ -54,7 +56,7 @@ export class ReadCursor {
   /** The first record is returned regardless of its size. @throws BATCH_INVALID */
   async take(
     clock: Clock,
-    { max, maxBytes, matches }: TakeOptions,
+    { max, maxBytes, matches, omitted }: TakeOptions,
   ): Promise<{ records: StoredRecord[]; bytes: number }> {
     const pace = new Pace(clock, TIME_SLICE_MS);
     const records: StoredRecord[] = [];
@@ -83,7 +85,7 @@ export class ReadCursor {
       this.#isOnRecord = true;
       this.next = cursor.offset;
       if (records.length === max) break;
-      const record = recordOf(cursor);
+      const record = deliveredRecordOf(cursor, omitted);
       const size = sizeOf(record);
       if (matches(record)) {
         if (records.length > 0 && bytes + size > maxBytes) break;

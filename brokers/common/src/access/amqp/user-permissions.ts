@@ -40,16 +40,26 @@ export class UserPermissions {
     return this.#byHost.get(vhost);
   }
 
-  /** The pattern of the topic permission that forbids the target's routing key, if there is one. */
-  refusingKey(right: 'write' | 'read', { vhost, name, routing }: AmqpTarget): string | undefined {
-    if (routing === undefined) return undefined;
+  /** The topic permission's pattern for this exchange, as written and with its variables replaced. */
+  keyPattern(
+    right: 'write' | 'read',
+    { vhost, name }: AmqpTarget,
+    clientId?: string,
+  ): readonly [string, string] | undefined {
     const { user, topicPermissions } = this.row;
     const pattern = topicPermissions.find((each) => each.vhost === vhost && each.exchange === name)?.[right];
     if (pattern === undefined) return undefined;
-    const values: Record<string, string | undefined> = { username: user, vhost, client_id: routing.clientId };
-    const expanded = pattern.replaceAll(/\{(username|vhost|client_id)\}/g, (variable, key: string) =>
-      escapePattern(values[key] ?? variable),
-    );
+    const values: Record<string, string | undefined> = { username: user, vhost, client_id: clientId };
+    const expand = (variable: string, key: string): string => escapePattern(values[key] ?? variable);
+    return [pattern, pattern.replaceAll(/\{(username|vhost|client_id)\}/g, expand)];
+  }
+
+  /** The pattern of the topic permission that forbids the target's routing key, if there is one. */
+  refusingKey(right: 'write' | 'read', target: AmqpTarget): string | undefined {
+    const { routing } = target;
+    const found = routing && this.keyPattern(right, target, routing.clientId);
+    if (routing === undefined || found === undefined) return undefined;
+    const [pattern, expanded] = found;
     if (this.matches(expanded, routing.key)) return undefined;
     // the dots of an MQTT name become slashes here, but stay dots in RabbitMQ, for which the pattern may be written
     const hasDots = routing.clientId !== undefined && routing.key.includes('/');

@@ -1,6 +1,6 @@
 import { type Counter, deletionTime, isStorageError, Pace, type Shard, type StoredRecord } from '@robustmq/core';
 import type { Filterable } from '../../filter/record-filter.ts';
-import { reportOmission } from '../../log/omissions.ts';
+import { omissionsIn } from '../../log/omissions.ts';
 import { RecordReader, sliceEnd } from '../../log/records-in.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { retryUntil } from '../../retry-until.ts';
@@ -54,7 +54,7 @@ export class FeedReader {
       const message = known && withExpiry(known.message, record, topic.settings);
       if (message === undefined) {
         this.#counters.unnamed.value++;
-        reportOmission('mqtt', topic.name);
+        omissionsIn(this.#options.storage, shard)('mqtt');
       } else if ((secondsLeft(message, now) ?? 1) <= 0) this.#counters.expired.value++;
       else found.push({ offset: record.offset, message, client: known?.client, stored: record });
     }
@@ -73,7 +73,13 @@ export class FeedReader {
     if (rest === undefined) {
       const maxBytes = amount === 'record' ? 1 : amount;
       const read = await tail.shard.read(from, { maxBytes, isolation: 'stable', signal });
-      rest = { reader: new RecordReader(read, from, this.#options, tail.shard.topic.name), end: read.next };
+      rest = {
+        reader: new RecordReader(read, from, {
+          ...this.#options,
+          omitted: omissionsIn(this.#options.storage, tail.shard),
+        }),
+        end: read.next,
+      };
     }
     const stored = await rest.reader.take(pace, amount === 'record' ? 1 : undefined);
     const next = rest.reader.next ?? rest.end;
@@ -117,7 +123,7 @@ export class FeedReader {
     const maxBytes = this.#recent.isContinuedBy(shard, offset) ? READ_AHEAD_BYTES : 1;
     const options = { maxBytes, isolation: 'stable' as const, signal };
     const read = await retryUntil(clock, clock.monotonic() + RECORD_TIMEOUT_MS, () => shard.read(offset, options));
-    const reader = new RecordReader(read, offset, this.#options, shard.topic.name);
+    const reader = new RecordReader(read, offset, this.#options);
     const stored = await reader.take(new Pace(clock));
     if (!signal.aborted) this.#recent.keep(shard, stored, reader.next ?? read.next);
     return stored.find((one) => one.offset === offset);

@@ -1,4 +1,5 @@
 import type { Shard, StoredRecord, Topic, TopicEvent } from '@robustmq/core';
+import { omissionsIn } from '../../log/omissions.ts';
 import { shardKey } from '../../log/shard-key.ts';
 import { TailReader, type TailStart } from '../../log/tail-reader.ts';
 import { hasWildcard } from '../../topics/mqtt-names.ts';
@@ -144,6 +145,7 @@ export class FeedTails {
       if (tail === undefined) {
         const reader = new TailReader(shard, start, {
           ...this.#options,
+          omitted: omissionsIn(this.#options.storage, shard),
           records: (from, records, next) => this.#events.records(from, records, next),
           began: (one) => this.#events.began(one),
           skipping: (one, next) => this.#events.skipping(one, next),
