@@ -45,7 +45,11 @@ test("an imported user writes to MQTT's own topics only", () =>
     const panel = await login();
     for (const name of ['salaries', 'payments', '$delayed/1/salaries'])
       expect(await isAccepted(panel, name), name).toBe(false);
-    for (const name of ['status', 'mqtt', 'sensors', 'lamps/1']) expect(await isAccepted(panel, name), name).toBe(true);
+    for (const name of ['status', 'mqtt', 'sensors', 'doors/1']) expect(await isAccepted(panel, name), name).toBe(true);
+    // subscribers get the message, and its publisher is told that the bound queue was denied its copy
+    await admin.subscribe('lamps/1');
+    expect(await isAccepted(panel, 'lamps/1')).toBe(false);
+    expect(await admin.take(1)).toEqual(['lamps/1']);
     expect(await channel.get('payments')).toBe(false);
 
     await admin.subscribe('#', { qos: 1, rh: 2 });

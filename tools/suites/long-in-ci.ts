@@ -55,6 +55,7 @@ export const TOO_SLOW_FOR_CI: readonly string[] = [
   'server/test/snapshot/{backup-manual,concurrent-changes,scheduled-commands,verbs}',
   'server/test/stomp/broker',
   'server/test/table-stores/{bucket,deletion,lifecycle,plain-values,restore}',
+  'server/test/two-users/recovery',
   'tables/test/{backfill,metadata,months,simulation}',
   'tables/test/parquet/encoder',
 ].map(withSuffix);

@@ -49,6 +49,7 @@ export const UPGRADE_SCRIPTS: readonly string[] = [
   'members',
   'strangers',
   'held-messages',
+  'shared-names',
   'sleeping-devices',
   'run',
   'with-features',
@@ -108,6 +109,10 @@ export const SUITES: Readonly<Record<string, Part>> = {
     inputs: [
       ...PRODUCT,
       'test/upgrade',
+      'server/test/two-users',
+      'brokers/mqtt/test',
+      'brokers/kafka/test',
+      'test/access',
       'test/chaos',
       'test/crash',
       'test/kafka-clients',

@@ -12,6 +12,7 @@ export {
   type HostPermission,
   type PermissionsRow,
   type TopicPermission,
+  UserPermissions,
 } from './access/amqp/user-permissions.ts';
 export { autoCreateTopic, reportAutoCreated } from './access/created-topics.ts';
 export { identify } from './access/identify.ts';
@@ -20,7 +21,7 @@ export { compileNamePattern, type NamePattern, patternFor } from './access/name-
 export { PasswordChecks } from './access/password-checks.ts';
 export { HASH_ALGORITHMS } from './access/password-hash.ts';
 export { PasswordRevocations } from './access/password-revocations.ts';
-export { hasExclusion } from './access/rules.ts';
+export { allowsTopicName, hasExclusion } from './access/rules.ts';
 export { keysOfSalted, scramProof } from './access/scram.ts';
 export { newPassword } from './access/secrets.ts';
 export { type StoredPrincipal, storedPrincipal } from './access/stored-principal.ts';
@@ -94,7 +95,15 @@ export { VALUE_CODEC, valueService } from './state/values.ts';
 export { followTopics } from './topics/follow-topics.ts';
 export { intakeRefusal } from './topics/intake-topic.ts';
 export { mayNameTopic, swapSeparators } from './topics/mqtt-names.ts';
-export { createdBy, leavesMqttName, mayReadAndWrite, SEPARATE_QUEUE_PREFIX } from './topics/name-claims.ts';
+export {
+  CatchAllNames,
+  createdBy,
+  LEAVES_NAME,
+  leavesMqttName,
+  leavesMqttPublishers,
+  mayReadAndWrite,
+  SEPARATE_QUEUE_PREFIX,
+} from './topics/name-claims.ts';
 export { MAX_PRIORITY_ANNOTATION, priorityShardOf } from './topics/priority-shard.ts';
 export { isReservedTopic, reserveTopics } from './topics/reserved-topics.ts';
 export { waitForTopic } from './topics/wait-for-topic.ts';

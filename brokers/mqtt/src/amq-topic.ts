@@ -5,7 +5,7 @@ import {
   type Message,
   type Publish,
   type PublishSink,
-  type TopicMapping,
+  type TopicRouter,
   topicFilterProblem,
   topicNameProblem,
 } from '@robustmq/broker-common';
@@ -42,7 +42,7 @@ import type { MqttSettings } from './settings.ts';
 interface BridgeOptions {
   readonly ctx: BrokerContext<MqttSettings>;
   readonly publishing: Publishing;
-  readonly mapping: TopicMapping;
+  readonly router: TopicRouter;
   mayPublish(principal: Principal, name: string): boolean;
 }
 
@@ -69,7 +69,7 @@ export function checkAmqpFilters(filters: readonly string[] = []): void {
  * Creates the MQTT end of the bridge. It passes messages from AMQP directly to `Publishing`, so they are never bridged
  * back to AMQP.
  */
-function mqttEnd({ ctx, publishing, mapping, mayPublish }: BridgeOptions): MqttEnd {
+function mqttEnd({ ctx, publishing, router, mayPublish }: BridgeOptions): MqttEnd {
   const { amqpFilters = ['#'] } = ctx.config;
   const counts = new CrossingCounters(ctx, 'mqtt');
   return {
@@ -78,7 +78,7 @@ function mqttEnd({ ctx, publishing, mapping, mayPublish }: BridgeOptions): MqttE
       topicNameProblem(name) === undefined &&
       !FORBIDDEN_CHARACTERS.test(name) &&
       amqpFilters.some((filter) => filterMatches(filter, name)),
-    topicOf: (name) => mapping.destination(name, (topic) => ctx.storage.topic(topic)?.internal === false).topic,
+    topicOf: (name, principal) => router.destination(name, principal).topic,
     prepare: async (message, principal, author = principal) => {
       const name = message.topic;
       try {

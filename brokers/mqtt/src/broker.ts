@@ -12,16 +12,16 @@ import {
   SharedGroups,
   TopicMapping,
   TopicRouter,
-  topicInTenant,
 } from '@robustmq/broker-common';
 import {
   Bridge,
+  CatchAllNames,
   ConnectionGate,
   ConnectionSet,
   GroupClaims,
   GroupProgressStore,
   indexedFeed,
-  type MqttResource,
+  leavesMqttPublishers,
   reserveTopics,
   TickBudget,
   watchIsolation,
@@ -36,7 +36,7 @@ import {
   Pace,
   type Principal,
 } from '@robustmq/core';
-import { hasOtherStores, type RetainedStore, registerPools, wouldAllow } from '@robustmq/core/internal';
+import { hasOtherStores, type RetainedStore, registerPools, servicesOf, wouldAllow } from '@robustmq/core/internal';
 import { withAmqTopic } from './amq-topic.ts';
 import { amqpRefusal } from './amqp-refusal.ts';
 import { Bridges } from './bridges/bridges.ts';
@@ -46,13 +46,15 @@ import { Connection, type ConnectionServices } from './connection.ts';
 import { targetName } from './delayed.ts';
 import { ClientEvents } from './events/client-events.ts';
 import { matchesEvents } from './events/event.ts';
+import { hasLimitedReader } from './limited-readers.ts';
+import { NameRights } from './name-rights.ts';
 import { PublishLimit } from './publish-limit.ts';
 import { Publishing } from './publishing.ts';
 import { Retained } from './retained.ts';
 import { RetainedAdmin } from './retained-admin.ts';
 import { SessionHost } from './session/session-host.ts';
+import { topicGroupName } from './session/shared-filter.ts';
 import type { MqttSettings } from './settings.ts';
-import { isMqttOnly, sourceOf, storageTopicsFor, withLeftName } from './storage-topics.ts';
 import { sysTopics } from './sys-names.ts';
 import { TakeoverRights } from './takeover-rights.ts';
 import { countTraffic } from './traffic.ts';
@@ -141,24 +143,20 @@ export class MqttBroker implements Broker {
     );
     registerPools(metrics, `brokers.${ctx.instance}`, { output: { used: queued } });
     const traffic = countTraffic(metrics);
-    const direct = new Publishing(
-      new TopicRouter(storage, mapping, ctx.authorizer),
-      publisher,
-      retained,
-      unroutable,
-      ctx.later,
-    );
+    const rights = new NameRights(ctx, mapping);
+    const router = new TopicRouter(storage, mapping, ctx.authorizer);
+    const direct = new Publishing(router, publisher, retained, unroutable, ctx.later);
     direct.schemas = ctx.schemas;
     const mayPublish = (principal: Principal, name: string): boolean =>
       this.#services.authorize(principal, 'write', name);
-    const publishing = withAmqTopic({ ctx, publishing: direct, mapping, mayPublish });
+    const publishing = withAmqTopic({ ctx, publishing: direct, router, mayPublish });
     const cluster = ctx.nodes && { nodes: ctx.nodes, node: ctx.node.id, broker: ctx.instance };
     const sys = sysTopics({ clock, traffic, feed: this.#feed, retained, clients: () => this.#connections.size });
     const events = new ClientEvents(ctx, sys);
     const wills = new Wills(publishing, sys);
     const isDeleted = (user: string): boolean => ctx.authenticator?.isDeleted?.(user) ?? false;
     const takeovers = new TakeoverRights(ctx, mapping, (principal, operation, name) =>
-      wouldAllow(ctx.authorizer, principal, operation, resourceOf(principal, targetName(name))),
+      wouldAllow(ctx.authorizer, principal, operation, rights.resourceOf(principal, targetName(name), operation)),
     );
     const mayReplace = takeovers.mayReplace.bind(takeovers);
     const sessions = new SessionHost({
@@ -172,7 +170,11 @@ export class MqttBroker implements Broker {
         mayPublish,
         prepare: (will, sender) => wills.prepare(will, sender),
       },
-      forgetMember: (group, filter, client) => this.#services.shared.forget(group, filter, client),
+      forgetMember: async (group, filter, client) => {
+        await this.#services.shared.forget(group, filter, client);
+        if (leavesMqttPublishers(storage.topic(filter)))
+          await this.#services.shared.forget(topicGroupName(group), filter, client);
+      },
       isDeleted,
       mayReplace,
       released: () => events.relayed(TAKEOVER_EVENT_TIMEOUT_MS),
@@ -182,6 +184,8 @@ export class MqttBroker implements Broker {
     void progress?.deleteExpired();
     const groups = new SharedGroups(this.#feed, clock, queues, progress);
     this.#groups = groups;
+    const mayReadFrom: ConnectionServices['mayReadFrom'] = (principal, name, topic, filters) =>
+      rights.allowsIn(principal, 'read', name, topic, filters);
     if (cluster !== undefined)
       this.#clusterGroups = new ClusterGroups({
         groups,
@@ -192,30 +196,9 @@ export class MqttBroker implements Broker {
         nodes: cluster.nodes,
         node: cluster.node,
         service: `${cluster.broker}.share`,
+        mayReadFrom,
       });
-    const strictResourceOf = (
-      principal: Principal,
-      name: string,
-      filters?: ReadonlyMap<string, unknown>,
-    ): MqttResource => ({
-      type: 'mqtt-topic',
-      filters,
-      name: topicInTenant(principal, name),
-      topics: () => storageTopicsFor(name, mapping, storage),
-      isMqttOnly: () => isMqttOnly(name, mapping, storage),
-    });
-    const resourceOf: typeof strictResourceOf = (...asked) => withLeftName(strictResourceOf(...asked), storage);
-    const mayReadFrom: ConnectionServices['mayReadFrom'] = (principal, name, topic) => {
-      const source = sourceOf(name, topic, mapping, storage);
-      return source === undefined || wouldAllow(ctx.authorizer, principal, 'read', source);
-    };
-    this.retained = new RetainedAdmin({
-      retained,
-      publishing: direct,
-      clock,
-      resourceOf: strictResourceOf,
-      mayReadFrom,
-    });
+    this.retained = new RetainedAdmin({ retained, publishing: direct, clock, storage, mapping, rights });
     // client events show the same addresses and user names as the list of clients, and need the same permission
     const mayReadEvents = (principal: Principal): boolean =>
       wouldAllow(ctx.authorizer, principal, 'describe', { type: 'cluster' });
@@ -270,15 +253,16 @@ export class MqttBroker implements Broker {
         const name = operation === 'write' && ctx.later !== undefined ? targetName(written) : written;
         if (operation === 'read' && hidesEvents(principal, name))
           return ctx.authorizer.authorize(principal, 'describe', { type: 'cluster', about: 'client events' });
-        return ctx.authorizer.authorize(principal, operation, resourceOf(principal, name, filters));
+        return ctx.authorizer.authorize(principal, operation, rights.resourceOf(principal, name, operation, filters));
       },
       mayRead: (principal, name, filters) =>
         !hidesEvents(principal, name) &&
-        wouldAllow(ctx.authorizer, principal, 'read', resourceOf(principal, name, filters)),
+        wouldAllow(ctx.authorizer, principal, 'read', rights.resourceOf(principal, name, 'read', filters)),
       amqpRefusal: (principal, operation, name) =>
-        amqpRefusal(ctx, principal, operation, resourceOf(principal, targetName(name))),
+        amqpRefusal(ctx, principal, operation, rights.resourceOf(principal, targetName(name), operation)),
       mayReadEvents,
-      mqttOnly: { publishing: direct, includes: (name) => isMqttOnly(name, mapping, storage) },
+      directPublishing: direct,
+      rights,
       mayReadFrom,
       newClientId: () => `auto-${ctx.random.uuid()}`,
       hasReturned: this.#bridges.hasReturned,
@@ -292,6 +276,7 @@ export class MqttBroker implements Broker {
     const { config, storage, clock, logger, metrics } = ctx;
     const mapping = new TopicMapping(config.mappings, config.catchAll);
     reserveTopics(ctx.storage, [mapping.catchAll, ...mapping.rules.map(({ topic }) => topic)]);
+    servicesOf(storage).set(CatchAllNames, new CatchAllNames(mapping.catchAll, (name) => hasLimitedReader(ctx, name)));
     const cluster = ctx.nodes && { nodes: ctx.nodes, broker: ctx.instance };
     const expired = (): void => void broker.#feed.expired.value++;
     const retained = new Retained({ storage, mapping, clock, logger, metrics, cluster, expired });

@@ -179,12 +179,18 @@ export class Connection implements SessionPort, TransportOwner {
     return operation === 'read' ? this.#subscriber.inbox.subscriptions : undefined;
   }
 
+  get principal(): Principal | undefined {
+    return this.#principal;
+  }
+
   mayReadEvents(): boolean {
     return this.#principal !== undefined && this.#services.mayReadEvents(this.#principal);
   }
 
   mayReadFrom(name: string, topic: Topic): boolean {
-    return this.#principal !== undefined && this.#services.mayReadFrom(this.#principal, name, topic);
+    return (
+      this.#principal !== undefined && this.#services.mayReadFrom(this.#principal, name, topic, this.#filtersOf('read'))
+    );
   }
 
   /** Describes the client for operators. Undefined before its CONNECT. */
@@ -250,6 +256,7 @@ export class Connection implements SessionPort, TransportOwner {
       note: this.session.publisherNote,
       shards: this.#shards,
       retries: this.isBridge,
+      isMqttOnly: this.#services.isMqttOnly,
       hasReasonCodes: this.session.version === 5,
       after: this.#transport.pipelined,
     };

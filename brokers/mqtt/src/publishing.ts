@@ -27,6 +27,8 @@ export interface Sender {
   readonly shards?: Set<Shard>;
   /** The sender repeats a refused message until it is stored, so a refusal by AMQP must leave no copy in the topic. */
   readonly retries?: boolean;
+  /** See {@link TopicRouter.destination}. */
+  readonly isMqttOnly?: boolean | undefined;
   /** The sender uses MQTT 5, and so can be told that a bound AMQP queue was denied its copy. */
   readonly hasReasonCodes?: boolean;
   /** The promise for the sender's previous message, if that is still pending. This message is queued after it. */
@@ -146,8 +148,8 @@ export class Publishing {
     await this.#enqueue(shard, record, sizeBound(record), token === 0 ? undefined : from, token, name);
   }
 
-  #route(message: Message, { principal }: Sender): Route | Promise<Route> {
-    const route = this.#router.route(message.topic, principal);
+  #route(message: Message, { principal, isMqttOnly }: Sender): Route | Promise<Route> {
+    const route = this.#router.route(message.topic, principal, isMqttOnly);
     if (!message.retain) return route;
     if (!(route instanceof Promise)) {
       const waiting = this.#retained.enroll(route.topic, message);

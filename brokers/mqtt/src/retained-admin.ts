@@ -1,12 +1,20 @@
-import { NO_PROPERTIES, type PublishSink, type RetainedMessage, topicFilterProblem } from '@robustmq/broker-common';
+import {
+  NO_PROPERTIES,
+  type PublishSink,
+  type RetainedMessage,
+  type TopicMapping,
+  topicFilterProblem,
+} from '@robustmq/broker-common';
 import { FirstKeys } from '@robustmq/broker-common/internal';
 import {
   type Clock,
+  type Operation,
   Pace,
   type Principal,
   type Resource,
   RobustError,
   type Shard,
+  type StorageAdapter,
   type StorageError,
   type Topic,
 } from '@robustmq/core';
@@ -17,6 +25,7 @@ import type {
   RetainedQuery,
   RetainedStore,
 } from '@robustmq/core/internal';
+import type { NameRights } from './name-rights.ts';
 import type { Publishing } from './publishing.ts';
 import type { Retained } from './retained.ts';
 
@@ -29,8 +38,9 @@ export interface RetainedAdminOptions {
   readonly retained: Pick<Retained, 'find' | 'children'>;
   readonly publishing: Pick<Publishing, 'publish' | 'settled'>;
   readonly clock: Clock;
-  resourceOf(principal: Principal, name: string): Resource;
-  mayReadFrom(principal: Principal, name: string, topic: Topic): boolean;
+  readonly storage: StorageAdapter;
+  readonly mapping: TopicMapping;
+  readonly rights: NameRights;
 }
 
 /** Lists and deletes retained messages for operators. Every node of a cluster has all of them. */
@@ -41,19 +51,19 @@ export class RetainedAdmin implements RetainedStore {
     this.#options = options;
   }
 
-  resourceOf(principal: Principal, filter: string): Resource {
+  resourceOf(principal: Principal, filter: string, operation?: Operation): Resource {
     checkFilter(filter);
-    return this.#options.resourceOf(principal, filter);
+    return this.#options.rights.resourceOf(principal, filter, operation);
   }
 
   async list(
     filter: string,
-    { limit, after = '', previewBytes, isShown, reader }: RetainedQuery,
+    { limit, after = '', previewBytes, isShown, reader, operation }: RetainedQuery,
   ): Promise<RetainedInfo[]> {
     checkFilter(filter);
     const found: RetainedInfo[] = [];
     const pace = new Pace(this.#options.clock, TIME_SLICE_MS);
-    for await (const messages of this.#find(filter, reader, after))
+    for await (const messages of this.#find(filter, reader, after, operation))
       for (const message of messages) {
         if (isShown(message.topic) && found.push(infoOf(message, previewBytes)) === limit) return found;
         const turn = pace.step();
@@ -98,30 +108,47 @@ export class RetainedAdmin implements RetainedStore {
     return found;
   }
 
-  async delete(names: readonly string[]): Promise<void> {
+  async delete(names: readonly string[], deleter?: Principal): Promise<void> {
     for (let at = 0; at < names.length; at += NAMES_PER_APPEND)
-      await this.#clear(names.slice(at, at + NAMES_PER_APPEND));
+      await this.#clear(names.slice(at, at + NAMES_PER_APPEND), deleter);
   }
 
-  #find(filter: string, reader: Principal | undefined, after?: string): ReturnType<Retained['find']> {
-    const mayReadFrom = reader && ((name: string, topic: Topic) => this.#options.mayReadFrom(reader, name, topic));
-    return this.#options.retained.find(filter, undefined, after, { topicIds: undefined, late: undefined, mayReadFrom });
+  #find(
+    filter: string,
+    reader: Principal | undefined,
+    after?: string,
+    operation: Operation = 'read',
+  ): ReturnType<Retained['find']> {
+    const mayReadFrom =
+      reader && ((name: string, topic: Topic) => this.#options.rights.allowsIn(reader, operation, name, topic));
+    return this.#options.retained.find(filter, undefined, after, { mayReadFrom });
   }
 
   /** Publishes an empty retained message to each name, as a client would, so that the log and its copies agree. */
-  async #clear(names: readonly string[]): Promise<void> {
+  async #clear(names: readonly string[], deleter: Principal | undefined): Promise<void> {
     const { publishing, clock } = this.#options;
     const sender = { principal: undefined, shards: new Set<Shard>() };
     const failures: StorageError[] = [];
     const sink: PublishSink = { published: (_, error) => void (error && failures.push(error)) };
     const empty = { payload: new Uint8Array(0), qos: 1, retain: true, properties: NO_PROPERTIES } as const;
-    await new Pace(clock, TIME_SLICE_MS).map(names, (topic) =>
+    const targets = names.flatMap((name) => this.#targetsOf(name, deleter));
+    await new Pace(clock, TIME_SLICE_MS).map(targets, ({ name, isMqttOnly }) =>
       failures.length > 0
         ? undefined
-        : publishing.publish({ ...empty, topic, timestamp: clock.wall() }, sender, sink, 1),
+        : publishing.publish({ ...empty, topic: name, timestamp: clock.wall() }, { ...sender, isMqttOnly }, sink, 1),
     );
     await publishing.settled(sender.shards);
     if (failures[0] !== undefined) throw failures[0];
+  }
+
+  /** A name that a topic has left to MQTT is cleared in each of the two topics where the user may delete it. */
+  #targetsOf(name: string, deleter: Principal | undefined): { name: string; isMqttOnly?: boolean }[] {
+    const { storage, mapping, rights } = this.#options;
+    const own = storage.topic(name);
+    if (own === undefined || !rights.isLeft(own)) return [{ name }];
+    return [own, storage.topic(mapping.catchAll)]
+      .filter((topic) => topic && (deleter === undefined || rights.allowsIn(deleter, 'delete', name, topic)))
+      .map((topic) => ({ name, isMqttOnly: topic !== own }));
   }
 }
 

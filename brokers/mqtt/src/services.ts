@@ -2,6 +2,7 @@ import type { ClusterGroups, DeadlineSweep, LiveFeed, Queues, SharedGroups } fro
 import type { GroupClaims, TickBudget } from '@robustmq/broker-common/internal';
 import type { Clock, Logger, Login, MemoryShare, Principal, QuotaMeter, StorageAdapter, Topic } from '@robustmq/core';
 import type { ClientEvents } from './events/client-events.ts';
+import type { NameRights } from './name-rights.ts';
 import type { PublishLimit } from './publish-limit.ts';
 import type { PublishPath } from './publishing.ts';
 import type { Retained } from './retained.ts';
@@ -59,11 +60,12 @@ export interface MqttServices {
   /** What a user who relies on RabbitMQ permissions lacks. Undefined for other users, or if nothing. */
   amqpRefusal?(principal: Principal, operation: 'read' | 'write', name: string): string | undefined;
   mayReadEvents(principal: Principal): boolean;
-  /** Whether {@link mayRead} decides for each message, even if its subscription is allowed. */
-  readonly checksEachName?: boolean;
-  /** For a client that is limited to MQTT's own topics: their names, and a way to publish that bypasses AMQP. */
-  readonly mqttOnly: { readonly publishing: PublishPath; includes(name: string): boolean };
+  /** Set for a bridge that is limited to MQTT's own topics. {@link mayRead} then decides for each message. */
+  readonly isMqttOnly?: true;
+  /** Bypasses AMQP. */
+  readonly directPublishing: PublishPath;
+  readonly rights: NameRights;
   /** Whether a user who may read the name may also read its messages in this topic. */
-  mayReadFrom(principal: Principal, name: string, topic: Topic): boolean;
+  mayReadFrom(principal: Principal, name: string, topic: Topic, filters?: ReadonlyMap<string, unknown>): boolean;
   newClientId(): string;
 }

@@ -10,6 +10,7 @@ import {
   type Subscription,
 } from '@robustmq/broker-common';
 import { EMPTY_MAP, type LazyMap, retryUntil, shardKey, withEntry } from '@robustmq/broker-common/internal';
+import type { Principal } from '@robustmq/core';
 import { Pace, type Shard, type Subscriptions } from '@robustmq/core';
 import { Condition } from '@robustmq/core/internal';
 import { REASON } from './codec/reason-codes.ts';
@@ -33,7 +34,7 @@ import type { Positions, StoredFilter, StoredShardOffset } from './session/recor
 import { RetainedSender } from './session/retained-sender.ts';
 import { type ResendOptions, resend } from './session/send-again.ts';
 import type { Session } from './session/session.ts';
-import { groupName, sharedParts, writtenFilter } from './session/shared-filter.ts';
+import { groupName, sharedParts, topicGroupName, writtenFilter } from './session/shared-filter.ts';
 import { SysTopics } from './sys-topics.ts';
 
 interface SharedSubscription {
@@ -94,7 +95,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     this.#session = session;
     this.#services = services;
     this.inbox = new Inbox(this, services.feed);
-    this.#readCheck = new ReadCheck(session, services.checksEachName);
+    this.#readCheck = new ReadCheck(session, services.isMqttOnly);
   }
 
   get clientId(): string {
@@ -169,6 +170,10 @@ export class Subscriber implements DeliverySink, GroupMember {
     this.onEventDropped?.(message.topic);
   }
 
+  get principal(): Principal | undefined {
+    return this.#session.port.principal;
+  }
+
   held(group: GroupMembership): ShardOffset[] {
     return this.#session.open(group);
   }
@@ -179,7 +184,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   }
 
   takeShared(outbound: Outbound, group: GroupMembership): void {
-    // a group on another node cannot ask first
+    // the group's node may have older rules
     if (this.isForeign(outbound)) return;
     // a forbidden message stays in the queue until the connection has ended, and then goes to another member
     if (!this.#readCheck.allows(outbound)) this.#readCheck.refuse(outbound);
@@ -504,8 +509,11 @@ export class Subscriber implements DeliverySink, GroupMember {
     subscription: Subscription,
     positions?: Map<Shard, number>,
   ): Promise<void> {
-    const { shared } = this.#services;
-    const name = groupName(share, subscription.where);
+    const { shared, rights } = this.#services;
+    const usual = groupName(share, subscription.where);
+    // in one group, each kind of member would pass over the messages of the other while that is offline
+    const isApart = this.principal !== undefined && rights.readsOnlyTopic(this.principal, subscription.filter);
+    const name = isApart ? topicGroupName(usual) : usual;
     const before = this.#shared.get(written);
     const group = await shared.join(name, this, subscription, positions);
     // the client may have disconnected meanwhile, so its messages go to other members

@@ -2,9 +2,9 @@
 import type { Topic } from '../adapter.ts';
 import { getTopicHold, holdAnnotations } from '../topics/hold.ts';
 
-/** The MQTT broker looks for retained messages only in topics that have these. */
+/** These tell the MQTT broker which topics have retained messages, and which do not take their MQTT name. */
 export function retainedAnnotations({ annotations = {} }: Pick<Topic, 'annotations'>): Topic['annotations'] {
-  return Object.fromEntries(Object.entries(annotations).filter(([name]) => name.startsWith('mqtt.retained')));
+  return Object.fromEntries(Object.entries(annotations).filter(([name]) => /^mqtt\.(retained|leaves-name)/.test(name)));
 }
 
 /** A queue's claim on the topic, which waits for that queue after a restore. Undefined if no queue holds it. */

@@ -1,10 +1,13 @@
 /** Durable subscriptions in AMQP 1.0, with the frames that Qpid JMS sends. */
+
 import { once } from 'node:events';
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
+import amqp from 'amqplib';
 import rhea from 'rhea';
 import { expect, test } from 'vitest';
-import { configIn, inFolder, portOf, urlOf, withNode } from '../node-fixture.ts';
+import { command, configIn, inFolder, portOf, urlOf, withNode } from '../node-fixture.ts';
+import { ask } from '../two-users/site.ts';
 
 const sets = ['brokers.amqp.port=0'];
 
@@ -73,4 +76,26 @@ test('another topic replaces the subscription, and unsubscribing leaves nothing 
       expect(link.error.condition).toBe('amqp:not-found');
     }
     expect(await (await fetch(`${urlOf(node)}/api/queues`)).json()).toEqual([]);
+  }));
+
+test('a publisher needs no rule for the queue of a subscription, unless it names that queue', () =>
+  withNode({ sets: [...sets, 'access.anonymous=admin'] }, async (node) => {
+    const ports = { admin: portOf(node, 'admin') };
+    await ask(ports, 'PUT', '/api/v1/users/sender', { role: 'none', password: 'a-secret-word' });
+    await ask(ports, 'PUT', '/api/exchanges/%2F/news', {
+      type: 'x-delayed-message',
+      durable: true,
+      arguments: { 'x-delayed-type': 'topic' },
+    });
+    await command('acl add allow sender write topic news'.split(' '), { node });
+    const { got } = await subscribe(node, '/exchange/news/a');
+    const connection = await amqp.connect(`amqp://sender:a-secret-word@127.0.0.1:${portOf(node, 'amqp')}`);
+    const channel = await connection.on('error', () => {}).createChannel();
+    const refused = once(channel, 'error');
+    channel.publish('news', 'a', Buffer.from('now'));
+    channel.publish('news', 'a', Buffer.from('later'), { headers: { 'x-delay': 1 } });
+    await expect.poll(() => got.map(({ content }) => `${content}`)).toEqual(['now', 'later']);
+    const [{ name }] = JSON.parse(await ask(ports, 'GET', '/api/queues'));
+    channel.sendToQueue(name, Buffer.from('direct'));
+    expect(await refused).toMatchObject([{ code: 403 }]);
   }));

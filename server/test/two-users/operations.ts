@@ -144,6 +144,13 @@ export const OTHERS = {
   },
   'HTTP read': { run: readTopic },
   'HTTP retained': reading('retained'),
+  'HTTP retained delete': {
+    works: 'mqtt',
+    async run(user, filter) {
+      await user.http.ask('POST', '/api/v1/retained/delete', { filter });
+      user.retained.delete(filter);
+    },
+  },
   'HTTP retained tree': reading('retained/tree'),
 };
 

@@ -23,6 +23,7 @@ const RIGHTS = {
   'a RabbitMQ permission': { kind: 'amqp', vhost: '/' },
   'another virtual host': { kind: 'amqp', vhost: 'shop' },
   'MQTT-only rules': { kind: 'mqtt', rules: [{ resource: 'mqtt-topic', name: '#', mqttOnly: true }] },
+  'a rule for the catch-all topic': { kind: 'mqtt', rules: [{ resource: 'topic', name: 'mqtt' }] },
   'topic rules': {
     kind: 'topics',
     rules: [...TOPICS.map((name) => ({ resource: 'topic', name })), { resource: 'group', name: 'g' }],
@@ -33,6 +34,7 @@ const RUNS = [
   ['a RabbitMQ permission', 'topic rules'],
   ['MQTT-only rules', 'topic rules'],
   ['another virtual host', 'MQTT-only rules'],
+  ['a rule for the catch-all topic', 'topic rules'],
 ].flatMap((pair) => Array.from({ length: SEEDS }, (_, at) => [...pair, seed + at]));
 
 test.each(RUNS)("users with %s and %s never reach each other's messages (seed %i)", (first, second, runSeed) =>

@@ -23,7 +23,13 @@ export function addMqtt(
   if (exchange === undefined || !passed.has(exchange)) return routed;
   const name = swapSeparators(routed.message.routingKey);
   if (/\p{Surrogate}/u.test(name) || !bridge.mqtt.accepts(name)) return routed;
-  const topic = bridge.mqtt.topicOf(name);
+  // a permission is needed only for the exchange that the message was published to
+  const [
+    {
+      resource: { amqp },
+    } = exchange,
+  ] = passed;
+  const topic = bridge.mqtt.topicOf(name, { ...client.principal, amqp });
   // The MQTT topic is also a queue's backing topic, so a copy would enter that queue even without a binding.
   const queue = topic === name ? catalog.host(DEFAULT_HOST)?.queues.get(name) : undefined;
   if (queue?.topicName === topic && queue.identity.node === undefined) return routed;
@@ -31,12 +37,6 @@ export function addMqtt(
   const delayMs = routed.delay?.msTo(exchange) ?? 0;
   const message = withDelay(toMqtt(routed.message, name, client.ctx.clock.wall()), delayMs);
   let copy: BridgeCopy | undefined;
-  // a permission is needed only for the exchange that the message was published to
-  const [
-    {
-      resource: { amqp },
-    } = exchange,
-  ] = passed;
   const author = delayMs > 0 ? { ...authorOf(client.ctx, 'message', client.principal, amqp), amqp } : undefined;
   const prepared = bridge.mqtt.prepare(message, { ...client.principal, amqp }, author).then(
     (checked) => (copy = checked),

@@ -10,7 +10,11 @@ import { filterInSlices } from './listing.ts';
 const MAX_NAMES = 20;
 const MANAGEMENT_TAGS = ['management', 'policymaker', 'monitoring', 'administrator'];
 
-export async function importWarnings(call: Call, names: ReadonlySet<string>): Promise<string[]> {
+export async function importWarnings(
+  call: Call,
+  names: ReadonlySet<string>,
+  separateQueues: readonly string[],
+): Promise<string[]> {
   if (names.size === 0 || !Accounts.areSupported(call)) return [];
   const accounts = new Accounts(call);
   const { access } = accounts;
@@ -58,6 +62,7 @@ export async function importWarnings(call: Call, names: ReadonlySet<string>): Pr
       'permissions allow nothing over MQTT until you set brokers.mqtt.amqpVirtualHost to their virtual host',
       Bridge.of(call.managed.ctx.storage) === undefined ? await filterInSlices(call, names, mayUseMqtt) : [],
     ],
+    ['other protocols find these queues under the topic amqp-.NAME, and not under their own names', separateQueues],
   ];
   return cases.filter(([, who]) => who.length > 0).map(([text, who]) => `${listNames(who)}: ${text}`);
 }

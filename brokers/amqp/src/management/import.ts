@@ -1,8 +1,11 @@
+import { TimeBudget, type UserPermissions } from '@robustmq/broker-common/internal';
 import { isStorageError, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { unappliedExchangeArguments, unappliedQueueArguments } from '../queue/unapplied.ts';
+import { DEFAULT_HOST } from '../topology/catalog.ts';
 import { changedArguments } from '../topology/declarations.ts';
 import { typeOf } from '../topology/policies/applied.ts';
+import { hasAmqpOnlyUser } from '../topology/shared-topics.ts';
 import { Accounts } from './accounts.ts';
 import { parseBinding } from './bindings.ts';
 import { badRequest, type Call } from './call.ts';
@@ -14,6 +17,7 @@ import { importWarnings } from './import-warnings.ts';
 import { type Json, parseExchange, parseName, parseObject, parseQueue, parseQueueType } from './json.ts';
 import { importHostLimits, importUserLimits, isHostLimits, limitsOfUsers } from './limits.ts';
 import { mapInBatches } from './listing.ts';
+import { migratedUsers } from './migrated-users.ts';
 import { NotReplaced } from './not-replaced.ts';
 import { importPolicy, isOperatorPolicy } from './policies.ts';
 import { parseHostName } from './vhosts.ts';
@@ -51,6 +55,9 @@ export class Import {
   readonly #looseFields: Json;
   /** The `limits` of the imported virtual hosts. */
   readonly #hostLimits: { readonly name: string; readonly value: unknown }[] = [];
+  readonly #migratedUsers: readonly UserPermissions[];
+  readonly #budget: TimeBudget;
+  readonly #separateQueues: string[] = [];
   readonly #notReplaced: string[] = [];
   readonly #report: ImportReport = { imported: {}, skipped: [] };
 
@@ -67,6 +74,8 @@ export class Import {
       else if (SECTIONS.includes(section)) throw badRequest(`${section} must be a list`);
     if (![...SECTIONS, ...PARAMETER_SECTIONS].some((section) => this.#sections.has(section)))
       throw badRequest(`the body has none of ${SECTIONS.join(', ')}: send a definitions file`);
+    this.#migratedUsers = migratedUsers(file, this.#items('users'), this.#items('permissions'));
+    this.#budget = new TimeBudget(call.managed.ctx.clock);
   }
 
   async run(): Promise<ImportReport> {
@@ -130,7 +139,8 @@ export class Import {
         `${this.#notReplaced.length} of the existing definitions could not be replaced, and still apply. The rest was imported. ${this.#notReplaced.slice(0, MAX_FAILURES_SHOWN).join('; ')}`,
       );
     const names = [...users, ...this.#items('permissions')].map(({ name, user }) => String(user ?? name));
-    const warnings = this.#targetVhost === undefined ? await importWarnings(call, new Set(names)) : [];
+    const warnings =
+      this.#targetVhost === undefined ? await importWarnings(call, new Set(names), this.#separateQueues) : [];
     return { ...this.#report, ...(warnings.length > 0 && { warnings }) };
   }
 
@@ -166,7 +176,10 @@ export class Import {
       ...parseObject(item['arguments'], 'arguments'),
     };
     const declared = parseQueue(item['name'], { ...item, arguments: table });
-    const known = await (await this.#call.session(vhost)).ensureQueue(declared, true);
+    const users = vhost === DEFAULT_HOST ? this.#migratedUsers : [];
+    const isAmqpOnly = await this.#budget.run(hasAmqpOnlyUser(this.#call.managed.ctx, users, declared.name));
+    const known = await (await this.#call.session(vhost)).ensureQueue(declared, true, { isAmqpOnly });
+    if (known.identity.separateTopic !== undefined) this.#separateQueues.push(known.name);
     this.#skipUnapplied('queues', item, 'arguments', [
       ...unappliedQueueArguments(known.identity, known.arguments),
       ...changedArguments(declared.arguments, known.arguments),

@@ -14,6 +14,7 @@ import { AmqpError } from '../errors.ts';
 import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';
+import { isSubscriptionQueue } from '../model/subscription-name.ts';
 import { detached } from '../record/detached.ts';
 import { type AmqpSettings, DEFAULT_DELAYED_BYTES } from '../settings.ts';
 import type { Catalog, KnownQueue } from './catalog.ts';
@@ -105,7 +106,12 @@ export class Delays {
 
   async #schedule(known: KnownQueue, message: Message, delayMs: number, author: Principal | undefined): Promise<void> {
     const [later, delayed] = this.#toDelayed(known, message, delayMs);
-    const queue = known.identity.separateTopic !== undefined && { queue: known.resource.name };
+    const { vhost, separateTopic } = known.identity;
+    // a subscription needs only the right to the exchange
+    const queue =
+      message.exchange !== '' && isSubscriptionQueue(known.name)
+        ? { queue: this.#catalog.resourceOf(vhost, 'exchange', message.exchange).name }
+        : separateTopic !== undefined && { queue: known.resource.name };
     await later.schedule([{ ...delayed, ...(author && { author: { ...author, ...queue } }) }]);
   }
 

@@ -3,6 +3,7 @@ import type { BrokerContext, Resource } from '@robustmq/core';
 import type { AmqpError } from '../errors.ts';
 import { STEPS_PER_YIELD } from '../limits.ts';
 import { type FieldTable, type Message, NO_FIELDS } from '../model/message.ts';
+import { isSubscriptionQueue } from '../model/subscription-name.ts';
 import type { Catalog, KnownExchange, KnownHost, KnownQueue } from './catalog.ts';
 import { CONSISTENT_HASH } from './entries.ts';
 import { textOf } from './fields.ts';
@@ -91,11 +92,13 @@ export function* route(
 
 /**
  * Whether the sender may put a message in the queue. Only the connection that owns an exclusive queue can bind it, so
- * such a queue accepts messages from any user who may write to the bound exchange.
+ * such a queue accepts messages from any user who may write to the bound exchange. So does a durable subscription.
  */
 function mayEnqueue(queue: KnownQueue, from: KnownExchange, mayWrite: MayWrite): boolean {
   const isImplicitlyAllowed =
-    from.name === '' ? isReplyQueue(queue.name) : queue.identity.exclusive && mayWrite(from.resource);
+    from.name === ''
+      ? isReplyQueue(queue.name)
+      : (queue.identity.exclusive || isSubscriptionQueue(queue.name)) && mayWrite(from.resource);
   return isImplicitlyAllowed || mayWrite(queue.resource);
 }
 

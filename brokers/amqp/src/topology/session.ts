@@ -12,6 +12,7 @@ import type {
   QueueCounts,
   QueueDeclaration,
 } from '../model/port.ts';
+import { isSubscriptionQueue } from '../model/subscription-name.ts';
 import { unappliedExchangeArguments, unappliedQueueArguments } from '../queue/unapplied.ts';
 import type { KnownExchange, KnownQueue } from './catalog.ts';
 import type { ClientContext } from './client-context.ts';
@@ -40,7 +41,7 @@ import { Publishing } from './publishing.ts';
 import { defaultExchangeError, describeResource, inUse, notFound, queueLockedError, reservedName } from './refusals.ts';
 import { isReplyQueue, REPLY_TO } from './reply-names.ts';
 import { deadLetterRights } from './rights.ts';
-import { chooseTopic, hasRestoredSeparateTopic } from './topic-choice.ts';
+import { chooseTopic, hasRestoredSeparateTopic, type ImportedQueue } from './topic-choice.ts';
 import type { NewQueue, ResolvedBinding } from './topology.ts';
 
 const RESERVED_PREFIX = 'amq.';
@@ -133,7 +134,7 @@ export class Session implements HostSession {
    * Like {@link declareQueue}, but without the counts. `mayBeReserved` allows a name with the reserved prefix, for
    * importing a queue whose name another broker generated.
    */
-  async ensureQueue(given: QueueDeclaration, mayBeReserved = false): Promise<KnownQueue> {
+  async ensureQueue(given: QueueDeclaration, mayBeReserved = false, imported?: ImportedQueue): Promise<KnownQueue> {
     const client = this.#client;
     const isUnique = stripLineBreaks(given.name) === '';
     const typed = withDefaultType(given, client.topology.hostMetadata(client.vhost).defaultQueueType);
@@ -154,7 +155,7 @@ export class Session implements HostSession {
       client.topology.store.check(declared);
       const applied = applyPolicies(client.host, { ...declared, kind: 'queue', imported: NO_FIELDS });
       const effective = { ...declared, arguments: applied.effective };
-      const choice = isInMemory(declared) ? undefined : await chooseTopic(client, name);
+      const choice = isInMemory(declared) ? undefined : await chooseTopic(client, name, imported);
       if (choice && !choice.separateTopic && (await client.topology.store.restrictsTopic(client.vhost, effective)))
         client.allowRestricting(name);
       // a route that comes from a policy uses the permissions of the policy's user
@@ -193,7 +194,7 @@ export class Session implements HostSession {
     const source = await this.#findExchange(stripLineBreaks(binding.source));
     if (source === undefined) throw notFound('exchange', binding.source, this.#client.vhost);
     checkBinding(source.routing, routingKey, binding.arguments);
-    this.checkRead(name);
+    this.#client.allow('read', 'queue', name);
     const known = await this.#findQueue(name);
     const bound = known === undefined ? [] : [...topology.catalog.bindingsTo(known.id)];
     if (bound.length > 0 && !bound.some((each) => each.source === source.id && each.routingKey === routingKey))
@@ -274,8 +275,8 @@ export class Session implements HostSession {
     client.allow('read', 'queue', name);
     const { catalog } = client.topology;
     const id = catalog.host(client.vhost)?.queues.get(name)?.id;
-    if (id === undefined || !this.#exclusiveQueues.has(id)) return;
-    // an exclusive queue is this user's subscription to the exchanges that it is bound to
+    if (id === undefined || !(this.#exclusiveQueues.has(id) || isSubscriptionQueue(name))) return;
+    // such a queue is this user's subscription to the exchanges that it is bound to
     const sources = new Set<string>();
     for (const { source } of catalog.bindingsTo(id)) sources.add(source);
     for (const source of sources) {

@@ -1,9 +1,14 @@
-import { createdBy, mayReadAndWrite } from '@robustmq/broker-common/internal';
+import { createdBy, LEAVES_NAME, mayReadAndWrite } from '@robustmq/broker-common/internal';
 import { isStorageError } from '@robustmq/core';
 import type { TopicChoice } from '../model/stored-queue.ts';
 import { restoredStarts } from '../queue/topic-claim.ts';
 import { separateTopicNameOf } from '../queue/topics.ts';
 import type { ClientContext } from './client-context.ts';
+
+export interface ImportedQueue {
+  /** It comes from RabbitMQ, with a user who has no rights to the topic of its name. */
+  readonly isAmqpOnly: boolean;
+}
 
 /**
  * Chooses the topic of a new topic-backed queue. A RabbitMQ permission gives no right to what other protocols send to
@@ -11,14 +16,18 @@ import type { ClientContext } from './client-context.ts';
  * the check that the user may declare the queue.
  * @throws ACCESS_REFUSED
  */
-export async function chooseTopic(client: ClientContext, queue: string): Promise<TopicChoice> {
-  const { storage, authorizer, logger } = client.ctx;
+export async function chooseTopic(
+  client: ClientContext,
+  queue: string,
+  imported?: ImportedQueue,
+): Promise<TopicChoice> {
+  const { storage, logger } = client.ctx;
   const { store } = client.topology;
   const usual = store.topicOf(client.vhost, queue);
   const annotated = (topic: string): TopicChoice => ({
-    topicAnnotations: createdBy(authorizer, client.principal, topic).annotations,
+    topicAnnotations: imported ? LEAVES_NAME : createdBy(client.ctx, client.principal, topic).annotations,
   });
-  if (usual !== queue || !needsSeparateTopic(client, queue)) return annotated(usual);
+  if (usual !== queue || !needsSeparateTopic(client, queue, imported)) return annotated(usual);
   const separateTopic = separateTopicNameOf(queue);
   if (store.isForeignTopic(separateTopic)) throw client.refusal('queue', queue);
   try {
@@ -37,11 +46,12 @@ export function hasRestoredSeparateTopic(client: ClientContext, queue: string): 
   return client.topology.store.topicOf(client.vhost, queue) === queue && isRestored(client, separateTopicNameOf(queue));
 }
 
-function needsSeparateTopic(client: ClientContext, name: string): boolean {
+function needsSeparateTopic(client: ClientContext, name: string, imported: ImportedQueue | undefined): boolean {
   if (hasRestoredSeparateTopic(client, name)) return true;
   // only a rule or a role allows a queue on a foreign topic
-  if (!client.hasPermission || isRestored(client, name) || client.topology.store.isForeignTopic(name)) return false;
-  return !mayReadAndWrite(client.ctx.authorizer, client.principal, { type: 'topic', name });
+  if (isRestored(client, name) || client.topology.store.isForeignTopic(name)) return false;
+  if (imported?.isAmqpOnly) return true;
+  return client.hasPermission && !mayReadAndWrite(client.ctx.authorizer, client.principal, { type: 'topic', name });
 }
 
 function isRestored({ ctx }: ClientContext, name: string): boolean {

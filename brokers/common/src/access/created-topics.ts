@@ -10,7 +10,7 @@ export async function autoCreateTopic(
   principal: Principal,
   name: string,
 ): Promise<Topic> {
-  const topic = await storage.ensureTopic(name, createdBy(authorizer, principal, name));
+  const topic = await storage.ensureTopic(name, createdBy({ storage, authorizer }, principal, name));
   return reportAutoCreated(authorizer, principal, topic);
 }
 

@@ -13,8 +13,8 @@ export interface BridgeCopy {
 export interface MqttEndpoint {
   /** Whether messages from AMQP with this name go to MQTT. */
   accepts(name: string): boolean;
-  /** The topic that stores messages with this name. */
-  topicOf(name: string): string;
+  /** The topic that stores what this user publishes under this name. */
+  topicOf(name: string, principal?: AmqpAuthor): string;
   /**
    * `author` is stored with a delayed message.
    * @throws StorageError, whose cause is NOT_AUTHORIZED if a permission is missing

@@ -18,7 +18,7 @@ import { recordsAt } from '../log/records-at.ts';
 import { RecordReader } from '../log/records-in.ts';
 import { keyOf } from '../state/record-format.ts';
 import { sizeOf, validateRecord } from '../state/target.ts';
-import { CREATED_BY_NODE } from '../topics/name-claims.ts';
+import { createdBy } from '../topics/name-claims.ts';
 import { shardOf } from '../topics/partitioner.ts';
 import { priorityShardOf } from '../topics/priority-shard.ts';
 import { type Ask, type DeadLetterRecord, type PendingDeadLetters, partsOf } from './commands.ts';
@@ -236,7 +236,9 @@ export class DeadLetters {
     const { storage } = this.#options;
     const made =
       storage.topic(name) ??
-      (await storage.createTopic(name, { overrides: CREATED_BY_NODE }).catch(() => storage.ensureTopic(name)));
+      (await storage
+        .createTopic(name, { overrides: createdBy({ storage }, undefined, name) })
+        .catch(() => storage.ensureTopic(name)));
     return requireWritable(made);
   }
 

@@ -1,25 +1,45 @@
 /** Protocols share one set of topic names. A user who creates a name gets only the traffic that its rights cover. */
-import type { Authorizer, Principal, Resource, Topic, TopicOverrides } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+import type { Authorizer, Principal, Resource, StorageAdapter, Topic, TopicOverrides } from '@robustmq/core';
+import { servicesOf, wouldAllow } from '@robustmq/core/internal';
 
 /** Begins the topic of an AMQP queue whose declarer had no rights to the topic with the queue's own name. */
 export const SEPARATE_QUEUE_PREFIX = 'amqp-.';
 
 const LEAVES_NAME_ANNOTATION = 'mqtt.leaves-name';
 
-/** For a topic that the node creates on behalf of a group or another topic, such as a dead-letter topic. */
-export const CREATED_BY_NODE: TopicOverrides = { annotations: { [LEAVES_NAME_ANNOTATION]: 'true' } };
+/** Leaves the MQTT name to those who have no rights to the topic. */
+export const LEAVES_NAME: TopicOverrides['annotations'] = { [LEAVES_NAME_ANNOTATION]: 'true' };
 
-/** Adds what a topic must record about the user who creates it. Without a user, the node creates it. */
+/** What the node's MQTT broker knows about the names in its catch-all topic. A service of the storage. */
+export class CatchAllNames {
+  readonly topic: string;
+  /** Whether a user or bridge may read the name there, by a right that would not cover a topic of that name. */
+  readonly hasLimitedReader: (name: string) => boolean;
+
+  constructor(topic: string, hasLimitedReader: (name: string) => boolean) {
+    this.topic = topic;
+    this.hasLimitedReader = hasLimitedReader;
+  }
+}
+
+/**
+ * Adds what a topic must record about the user who creates it. Without a user, the node creates it. This is decided
+ * once, so that a later rule for one user never redirects the messages of others.
+ */
 export function createdBy(
-  authorizer: Authorizer,
+  { storage, authorizer }: { readonly storage: StorageAdapter; readonly authorizer?: Authorizer },
   creator: Principal | undefined,
   name: string,
   overrides: TopicOverrides = {},
 ): TopicOverrides {
-  const mqttName: Resource = { type: 'mqtt-topic', name, isMqttOnly: () => true };
-  if (creator !== undefined && mayReadAndWrite(authorizer, creator, mqttName)) return overrides;
-  return { ...overrides, annotations: { ...overrides.annotations, [LEAVES_NAME_ANNOTATION]: 'true' } };
+  const names = servicesOf(storage).get(CatchAllNames);
+  const topics = (): string[] => (names === undefined ? [] : [names.topic]);
+  const mqttName: Resource = { type: 'mqtt-topic', name, topics, isMqttOnly: () => true };
+  if (creator && authorizer && mayReadAndWrite(authorizer, creator, mqttName)) return overrides;
+  // a publisher that uses the derived name of a queue's topic means that queue
+  const isInUse = !name.startsWith('amqp-') && names?.hasLimitedReader(name) === true;
+  const left = isInUse ? { [LEAVES_NAME_ANNOTATION]: 'all' } : LEAVES_NAME;
+  return { ...overrides, annotations: { ...overrides.annotations, ...left } };
 }
 
 /**
@@ -28,6 +48,11 @@ export function createdBy(
  */
 export function leavesMqttName(topic: Topic | undefined): boolean {
   return topic?.annotations?.[LEAVES_NAME_ANNOTATION] !== undefined;
+}
+
+/** Whether the name had such users when the topic was created. Publishers with rights to both then stay with them. */
+export function leavesMqttPublishers(topic: Topic | undefined): boolean {
+  return topic?.annotations?.[LEAVES_NAME_ANNOTATION] === 'all';
 }
 
 export function mayReadAndWrite(authorizer: Authorizer, principal: Principal, resource: Resource): boolean {

@@ -65,7 +65,7 @@ async function create(
     const refused = await checkReplication({ replicationFactor, configs }, () => validate(overrides), context);
     if (refused !== undefined) return refused;
     const topic = await storage.createTopic(name, {
-      overrides: createdBy(services.authorizer, principal, name, overrides),
+      overrides: createdBy(services, principal, name, overrides),
       validateOnly,
     });
     if (!validateOnly)

@@ -56,6 +56,7 @@ export interface Refused {
 export interface DeadLetterOptions {
   readonly ctx: BrokerContext<MqttSettings>;
   readonly name: string;
+  readonly mqttOnly?: boolean | undefined;
   readonly counters: BridgeCounters;
   report(problem: string): void;
 }
@@ -68,7 +69,6 @@ interface InternalStorage extends StorageAdapter {
 /** Writes the messages that one bridge gives up to its dead-letter topic. */
 export class BridgeDeadLetters {
   readonly #options: DeadLetterOptions;
-  readonly #mapping: TopicMapping;
   readonly #router: TopicRouter;
   /** Retained messages are offered again on each connection. For those that were kept: whether they end it. */
   readonly #retained = new Map<string, boolean>();
@@ -79,8 +79,7 @@ export class BridgeDeadLetters {
   constructor(options: DeadLetterOptions) {
     const { config, storage } = options.ctx;
     this.#options = options;
-    this.#mapping = new TopicMapping(config.mappings, config.catchAll);
-    this.#router = new TopicRouter(storage, this.#mapping);
+    this.#router = new TopicRouter(storage, new TopicMapping(config.mappings, config.catchAll));
   }
 
   /** Whether this retained message was given up because it ends the connection. */
@@ -145,11 +144,10 @@ export class BridgeDeadLetters {
   }
 
   #partsOf({ direction, message, why, place, isUnreadable, isDenied }: Refused) {
-    const { ctx, name } = this.#options;
-    const destination = this.#mapping.destination(
-      message.topic,
-      (topic) => ctx.storage.topic(topic)?.internal === false,
-    );
+    const { ctx, name, mqttOnly } = this.#options;
+    // a retry must not move an outgoing message to another topic of the same name
+    const isMqttOnly = mqttOnly || (place && place.shard.topic.name !== message.topic);
+    const destination = this.#router.destination(message.topic, undefined, isMqttOnly);
     // with the bridge as its publisher, an incoming message that is retried does not go back to the other broker
     const record = toRecord(message, destination, direction === 'in' ? bridgeSessionId(ctx.instance, name) : undefined);
     const topic = ctx.storage.topic(destination.topic);

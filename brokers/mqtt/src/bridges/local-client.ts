@@ -70,7 +70,8 @@ export interface LocalEvents {
 export class LocalClient extends Connection {
   /** Resolves to the reason when the connection has ended. */
   readonly ended: Promise<string>;
-  readonly retained: ConnectionServices['retained'];
+  /** The retained messages in the topics that the bridge may read. */
+  readonly retained: Pick<ConnectionServices['retained'], 'find' | 'hasRoomFor'>;
   /** Whether the session existed before. */
   isResumed = false;
   /** The {@link pending} positions that the session was resumed with. */
@@ -112,7 +113,11 @@ export class LocalClient extends Connection {
     super(stream, mqttOnly ? limitedToMqtt(own) : own, log, { ...address, endpoint: address, listener: 'bridge' });
     this.#stream = stream;
     this.#feed = services.feed;
-    this.retained = services.retained;
+    const scope = { mayReadFrom: this.mayReadFrom.bind(this) };
+    this.retained = {
+      find: (filter, keeps, after) => services.retained.find(filter, keeps, after, scope),
+      hasRoomFor: (message) => services.retained.hasRoomFor(message),
+    };
     this.#clock = services.clock;
     this.ended = new Promise((resolve) => (this.#onEnded = resolve));
   }

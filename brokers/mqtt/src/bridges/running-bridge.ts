@@ -76,7 +76,13 @@ export class RunningBridge {
     this.retention = new BridgeRetention(ctx, settings);
     this.#refusals = new Refusals(settings.dropRefusedAfterMs);
     const report = (problem: string): void => this.#reportAboutMessage(problem);
-    this.#deadLetters = new BridgeDeadLetters({ ctx, name: settings.name, counters, report });
+    this.#deadLetters = new BridgeDeadLetters({
+      ctx,
+      name: settings.name,
+      mqttOnly: settings.mqttOnly,
+      counters,
+      report,
+    });
     this.#held = new HeldLog(ctx, settings.name, this.#deadLetters);
     this.#logLimit = new LogLimit(ctx.clock);
     this.since = ctx.clock.wall();

@@ -1,5 +1,5 @@
 import type { GroupMembership, HistoryStart, Message, ShardOffset, Subscription } from '@robustmq/broker-common';
-import type { Topic } from '@robustmq/core';
+import type { Principal, Topic } from '@robustmq/core';
 import type { Version } from '../codec/packet/connect.ts';
 import type { Outgoing } from '../codec/packet/packet.ts';
 import type { InFlight } from './outbox.ts';
@@ -21,6 +21,7 @@ export interface SessionPort {
   mayRead(name: string): boolean;
   /** Whether the user has the permission that client events need in addition to `read`. */
   mayReadEvents(): boolean;
+  readonly principal?: Principal | undefined;
   /** Whether a client that may read the name may also read its messages in this topic. */
   mayReadFrom?(name: string, topic: Topic): boolean;
   /** A message is dropped because the client may not publish it. */

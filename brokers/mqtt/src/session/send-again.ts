@@ -33,7 +33,7 @@ export async function resend(
   const { clock, logger, retained } = services;
   const { outbox, port } = session;
   const find = async (flight: InFlight): Promise<Outbound | undefined> => {
-    const found = await (readOwn?.(flight) ?? readInFlight(flight, inbox, retained));
+    const found = await (readOwn?.(flight) ?? readInFlight(flight, inbox, retained, port));
     return found !== undefined && port.authorize('read', found.message.topic) ? found : undefined;
   };
   const lateInstances = new Set<string>();
@@ -78,6 +78,7 @@ async function readInFlight(
   { shard, offset, retained: name, copy, qos }: InFlight,
   inbox: Inbox,
   retained: MqttServices['retained'],
+  port: Session['port'],
 ): Promise<Outbound | undefined> {
   if (shard !== undefined) {
     const found = await inbox.again(shard, offset);
@@ -88,7 +89,9 @@ async function readInFlight(
     return message && { message, qos, retain: true, identifiers: inbox.matching(message).identifiers, copy };
   }
   if (name === undefined) return undefined;
-  for await (const [message] of retained.find(name))
+  for await (const [message] of retained.find(name, undefined, undefined, {
+    mayReadFrom: port.mayReadFrom?.bind(port),
+  }))
     if (message !== undefined) return { message, qos, retain: true, identifiers: [] };
   return undefined;
 }

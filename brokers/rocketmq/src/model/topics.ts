@@ -109,10 +109,10 @@ export class Topics {
 
   /** Creates the topic without a permission check, or returns it if another client created it first. */
   async make(name: string, shards?: number, caller?: Caller, validateOnly = false): Promise<Topic> {
-    const { storage, authorizer } = this.#ctx;
+    const { storage } = this.#ctx;
     const stored = topicNameOf(name);
     try {
-      const overrides = createdBy(authorizer, caller?.principal, stored, shards === undefined ? {} : { shards });
+      const overrides = createdBy(this.#ctx, caller?.principal, stored, shards === undefined ? {} : { shards });
       return await storage.createTopic(stored, { overrides, validateOnly });
     } catch (error) {
       if (isStorageError(error, 'TOPIC_MIRRORED')) throw new RocketError('TOPIC_NOT_FOUND', messageWithHint(error));

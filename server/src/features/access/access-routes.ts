@@ -1,5 +1,5 @@
 import { type Access, checkRule, type Rule, rulesOf, type UserChange } from '@robustmq/broker-common';
-import { AccessStore, leavesMqttName, userUnknown } from '@robustmq/broker-common/internal';
+import { AccessStore, userUnknown } from '@robustmq/broker-common/internal';
 import type { Operation, Quota, Resource } from '@robustmq/core';
 import { RULE_SCHEMA, type RuleValues, validateData } from '@robustmq/core/config';
 import type { FastifyInstance } from 'fastify';
@@ -34,6 +34,7 @@ import { amqpHint, amqpPermissionsOf, explainAmqp, mqttReason, PERMISSION_ORDER 
 import { warnOfMissingOwners } from './missing-owners.ts';
 import { mqttResource } from './mqtt-resource.ts';
 import { permissionRoutes } from './permission-routes.ts';
+import { warnOfSharedQueues } from './shared-queues.ts';
 
 type ByName = { Params: { name: string } };
 type Paged = { Querystring: PageQuery };
@@ -63,6 +64,7 @@ const QUOTA_ORDER: ListOrder<Quota> = {
 
 export const feature: NodeFeature = (app, context, parts) => {
   warnOfMissingOwners(context, parts);
+  warnOfSharedQueues(context, parts);
   accessRoutes(app, context);
   permissionRoutes(app, context);
   accessImportRoute(app, context, parts.config);
@@ -250,10 +252,10 @@ function explain(context: AdminContext, query: Readonly<Record<string, string>>)
   const principal = { name: user, tenant: 'default', ...(host && { host }), ...(clientId && { clientId }) };
   // validated by the rule schema above
   const about =
-    resource === 'mqtt-topic' ? mqttResource(context, principal, name) : ({ type: resource, name } as Resource);
-  const isLeft = about.type === 'mqtt-topic' && operation !== 'delete' && leavesMqttName(context.storage().topic(name));
-  const asked = isLeft ? { ...about, isMqttOnly: () => true } : about;
-  const verdict = access.explain(principal, operation as Operation, asked);
+    resource === 'mqtt-topic'
+      ? mqttResource(context, principal, name, operation as Operation)
+      : ({ type: resource, name } as Resource);
+  const verdict = access.explain(principal, operation as Operation, about);
   const { allowed, rule } = verdict;
   const mqttOnlyRule =
     !allowed &&

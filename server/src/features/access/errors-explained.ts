@@ -25,6 +25,11 @@ export const ERRORS: Explanations = {
       'Logins are required, but an anonymous client or the release 015ad3f6 has left a session, dead-letter route or cron message that belongs to no user.',
     todo: 'To assign it, log in as its owner and resume the session, declare the queue again, or run `robust-server topic alter --dead-letter-topic`. To end it, use `session delete` or `later cancel`, or remove the route.',
   },
+  QUEUE_SHARES_TOPIC: {
+    means:
+      "An AMQP queue is stored in the topic of its name, and a user without rights to that topic has a RabbitMQ permission for the queue. That user can read or forge other protocols' messages under this name.",
+    todo: 'If this is intended, add `read` and `write` rules on the topic for those users. Otherwise drain and delete the queue, and declare it as one of them.',
+  },
   RULES_OUTDATED: {
     means:
       'The node has been isolated for longer than access.maxRuleAgeMs. It may have missed revocations, so it refuses all clients.',

@@ -135,8 +135,8 @@ export function retainedRoutes(app: FastifyInstance, context: AdminContext): voi
       const { name = '' } = request.query;
       if (/^$|[+#]/.test(name)) throw invalidRequest('name must be an MQTT topic name without a wildcard');
       const store = storeOf(context);
-      const resource = store.resourceOf(principalOf(request), name);
-      allow(request, 'read', resource);
+      allow(request, 'read', store.resourceOf(principalOf(request), name, 'read'));
+      const resource = store.resourceOf(principalOf(request), name, 'delete');
       const [found] = await store.list(name, { limit: 1, previewBytes: MAX_VALUE_BYTES, ...readable(request, store) });
       return { ...(found && { message: infoJson(found) }), mayDelete: mayDo(request, 'delete', resource) };
     },
@@ -152,17 +152,24 @@ export function retainedRoutes(app: FastifyInstance, context: AdminContext): voi
     async (request): Promise<RetainedDeletionJson> => {
       const { filter, after, confirm = false, validateOnly = false } = request.body;
       const store = storeOf(context);
-      allow(request, 'delete', store.resourceOf(principalOf(request), filter));
+      const reader = principalOf(request);
+      allow(request, 'delete', store.resourceOf(reader, filter, 'delete'));
       if (/[+#]/.test(filter) && !confirm && !validateOnly)
         throw invalidRequest(
           'the filter has a wildcard',
           'Set confirm to delete, or validateOnly to count the messages',
         );
-      const found = await store.list(filter, { limit: MAX_DELETED + 1, after, isShown: () => true });
+      const found = await store.list(filter, {
+        limit: MAX_DELETED + 1,
+        after,
+        reader,
+        operation: 'delete',
+        isShown: () => true,
+      });
       const revoked = revocationError(request);
       if (revoked !== undefined) throw revoked;
       const names = found.slice(0, MAX_DELETED).map(({ name }) => name);
-      if (!validateOnly) await store.delete(names);
+      if (!validateOnly) await store.delete(names, reader);
       return { deleted: names.length, ...pageOf(found, MAX_DELETED, ({ name }) => name) };
     },
   );
@@ -187,7 +194,7 @@ function readable(
   store: RetainedStore,
 ): { reader: Principal; isShown(name: string): boolean } {
   const reader = principalOf(request);
-  return { reader, isShown: (name) => mayDo(request, 'read', store.resourceOf(reader, name)) };
+  return { reader, isShown: (name) => mayDo(request, 'read', store.resourceOf(reader, name, 'read')) };
 }
 
 function principalOf({ client }: FastifyRequest): Principal {

@@ -127,7 +127,7 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
       for (const extension of context.topicExtensions) await extension.check?.(request, name, settings ?? {});
       const topic = await context.storage().createTopic(name, {
         overrides: createdBy(
-          context.access,
+          { storage: context.storage(), authorizer: context.access },
           request.client,
           name,
           withDeadLetterAuthor(request, context, settings ?? {}),

@@ -16,7 +16,9 @@ import {
   sleep,
 } from '@robustmq/core';
 import { type Service, settlesWithin } from '@robustmq/core/internal';
+import { storedPrincipal } from '../../access/stored-principal.ts';
 import { valueService } from '../../state/values.ts';
+import { mayNameTopic } from '../../topics/mqtt-names.ts';
 import {
   type GroupRequest,
   type LeaveRequest,
@@ -27,7 +29,7 @@ import {
   type TakeResponse,
   unpackShardOffsets,
 } from './group-requests.ts';
-import { HostedGroups } from './hosted-groups.ts';
+import { HostedGroups, type HostedGroupsOptions } from './hosted-groups.ts';
 import { RendezvousHash } from './rendezvous-hash.ts';
 import type { GroupMember, GroupMembership, ShardOffset } from './shared-group.ts';
 import { groupId, type SharedGroups } from './shared-groups.ts';
@@ -42,7 +44,7 @@ const NOTIFY_ATTEMPTS = 10;
 /** How long a group's new host waits for the previous one, and a stopping node for the hosts of its members. */
 const HANDOVER_TIMEOUT_MS = 2000;
 
-export interface ClusterGroupsOptions {
+export interface ClusterGroupsOptions extends Pick<HostedGroupsOptions, 'mayReadFrom'> {
   /** The groups hosted on this node. */
   readonly groups: SharedGroups;
   readonly nodes: Nodes;
@@ -270,6 +272,7 @@ class Membership implements GroupMembership {
   }
 
   #takeRequest(capacity: number): TakeRequest {
+    const { principal } = this.#member;
     return {
       name: this.#name,
       subscription: { ...this.subscription, startEpochs: this.startEpochs },
@@ -278,6 +281,7 @@ class Membership implements GroupMembership {
       room: capacity,
       receipt: this.#receipt,
       clientId: this.#member.clientId,
+      ...(principal && mayNameTopic(this.subscription.filter) && { principal: storedPrincipal(principal) }),
       held: (this.#member.held?.(this) ?? []).map(packShardOffset),
       ...(this.#positions && { positions: packPositions(this.#positions), since: this.#since }),
     };

@@ -1,5 +1,5 @@
 /** Messages between the members of a shared subscription and the node that hosts their group. */
-import type { Shard, StorageAdapter } from '@robustmq/core';
+import type { Principal, Shard, StorageAdapter } from '@robustmq/core';
 import type { ShardOffset, SharedDelivery } from './shared-group.ts';
 import type { StartEpochs, Subscription } from './subscription.ts';
 
@@ -14,6 +14,8 @@ export interface TakeRequest {
   readonly seat: string;
   /** The member's client id. A node of an earlier release does not send it. */
   readonly clientId?: string | undefined;
+  /** Sent if the filter may match the name of a topic. */
+  readonly principal?: Principal | undefined;
   /** Sequence number. Retries use the same number and get the same messages. */
   readonly number: number;
   /** How many messages the member can accept now. */

@@ -1,4 +1,4 @@
-import { type Clock, type StorageAdapter, StorageError, type Timer } from '@robustmq/core';
+import { type Clock, type Principal, type StorageAdapter, StorageError, type Timer, type Topic } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import {
   type LeaveRequest,
@@ -37,6 +37,8 @@ export interface HostedGroupsOptions {
   /** Whether this node hosts the group. */
   isHome(name: string, filter: string): boolean;
   isUp(node: number): boolean;
+  /** Whether a user who may read the name may also read its messages in this topic. */
+  readonly mayReadFrom?: (principal: Principal, name: string, topic: Topic) => boolean;
 }
 
 /** The groups that this node hosts in a cluster. Members poll for messages from the nodes they are connected to. */
@@ -54,12 +56,12 @@ export class HostedGroups {
   /** `from`: the member's node. @throws NOT_OWNER */
   take(request: TakeRequest, from: number): Promise<TakeResponse> {
     const { seat, name, subscription } = request;
-    const { clock, isHome } = this.#options;
+    const { isHome } = this.#options;
     const here = (): boolean => !this.#isClosed && isHome(name, subscription.filter);
     if (!here()) throw new StorageError('NOT_OWNER', `another node serves the group ${name}`);
     let member = this.#members.get(seat);
     if (member === undefined) {
-      member = new RemoteMember(request, from, clock, here);
+      member = new RemoteMember(request, from, this.#options, here);
       this.#members.set(seat, member);
       this.#timer ??= this.#scheduleSweep();
     }
@@ -139,6 +141,7 @@ class RemoteMember implements GroupMember {
   readonly clientId: string | undefined;
   readonly node: number;
   readonly groupId: string;
+  readonly isForeign: (delivery: SharedDelivery) => boolean;
   group: SharedGroup | undefined;
   /** Identifies the last response that had messages. */
   receipt: string | undefined;
@@ -163,9 +166,9 @@ class RemoteMember implements GroupMember {
   #wake: () => void = () => {};
 
   constructor(
-    { name, subscription, clientId, receipt }: TakeRequest,
+    { name, subscription, clientId, receipt, principal }: TakeRequest,
     node: number,
-    clock: Clock,
+    { clock, mayReadFrom }: HostedGroupsOptions,
     isHome: () => boolean,
   ) {
     this.name = name;
@@ -173,6 +176,8 @@ class RemoteMember implements GroupMember {
     this.clientId = clientId;
     this.groupId = groupId(name, this.filter);
     this.receipt = receipt;
+    this.isForeign = ({ message, tail }) =>
+      principal !== undefined && mayReadFrom?.(principal, message.topic, tail.shard.topic) === false;
     this.node = node;
     this.#clock = clock;
     this.#isHostedHere = isHome;

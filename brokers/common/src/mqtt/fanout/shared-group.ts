@@ -1,4 +1,4 @@
-import type { Clock, Shard, Timer } from '@robustmq/core';
+import type { Clock, Principal, Shard, Timer } from '@robustmq/core';
 import { shardKey } from '../../log/shard-key.ts';
 import type { Queues } from '../../queue/queues.ts';
 import { GroupHistory } from './group-history.ts';
@@ -17,6 +17,8 @@ export type SharedDelivery = Omit<Delivery, 'tail'> & { readonly tail: { readonl
 export interface GroupMember {
   /** Identifies a member that leaves and comes back. */
   readonly clientId?: string | undefined;
+  /** Lets a group on another node decide {@link isForeign}. */
+  readonly principal?: Principal | undefined;
   /** Whether the member has capacity for another message. Called before each {@link takeShared}. */
   hasRoom(): boolean;
   takeShared(delivery: SharedDelivery, group: GroupMembership): void;

@@ -10,7 +10,7 @@ import {
 } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import { reportAutoCreated } from '../../access/created-topics.ts';
-import { leavesMqttName } from '../../topics/name-claims.ts';
+import { leavesMqttName, leavesMqttPublishers } from '../../topics/name-claims.ts';
 import { shardOf } from '../../topics/partitioner.ts';
 import { priorityShardOf } from '../../topics/priority-shard.ts';
 import type { Destination, TopicMapping } from './mapping.ts';
@@ -37,11 +37,16 @@ export class TopicRouter {
    * Synchronous if the topic exists.
    * @throws NOT_AUTHORIZED if `client` may not create it; as `createTopic` and `ensureTopic`.
    */
-  route(name: string, client?: Principal): Route | Promise<Route> {
-    const destination = this.#mapping.destination(name, (topic) => this.#takesName(topic, client));
+  route(name: string, client?: Principal, isMqttOnly?: boolean): Route | Promise<Route> {
+    const destination = this.destination(name, client, isMqttOnly);
     const topic = this.#storage.topic(destination.topic);
     if (topic !== undefined) return { destination, topic };
     return this.#authorizeAndCreate(name, destination, client).then((made) => ({ destination, topic: made }));
+  }
+
+  /** If a topic has left its name to MQTT, `isMqttOnly` chooses between the two. By default the client's rights do. */
+  destination(name: string, client?: Principal, isMqttOnly?: boolean): Destination {
+    return this.#mapping.destination(name, (topic) => this.#takesName(topic, client, isMqttOnly));
   }
 
   /** Chooses the shard by the record's key, as Kafka's clients do, or by the MQTT name if the record has no key. */
@@ -52,19 +57,22 @@ export class TopicRouter {
   }
 
   /** Whether a topic of this name exists, and receives what the client publishes under that name. */
-  #takesName(name: string, client: Principal | undefined): boolean {
+  #takesName(name: string, client: Principal | undefined, isMqttOnly: boolean | undefined): boolean {
     const topic = this.#storage.topic(name);
     const authorizer = this.#authorizer;
     if (topic?.internal !== false) return false;
-    if (!leavesMqttName(topic) || authorizer === undefined || client === undefined) return true;
-    const mayWrite = (isMqttOnly: boolean): boolean =>
+    if (!leavesMqttName(topic)) return true;
+    if (isMqttOnly !== undefined) return !isMqttOnly;
+    if (authorizer === undefined || client === undefined) return !leavesMqttPublishers(topic);
+    const mayWrite = (target: string): boolean =>
       wouldAllow(authorizer, client, 'write', {
         type: 'mqtt-topic',
         name,
-        topics: () => [name],
-        isMqttOnly: () => isMqttOnly,
+        topics: () => [target],
+        isMqttOnly: () => target !== name,
       });
-    return mayWrite(false) || !mayWrite(true);
+    const mayWriteTopic = mayWrite(name);
+    return mayWriteTopic === mayWrite(this.#mapping.catchAll) ? !leavesMqttPublishers(topic) : mayWriteTopic;
   }
 
   async #authorizeAndCreate(name: string, destination: Destination, client: Principal | undefined): Promise<Topic> {

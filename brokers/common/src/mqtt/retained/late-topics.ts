@@ -4,12 +4,12 @@ import { hasOtherStores, isOpeningHere, STORE_WAITS, settlesWithin } from '@robu
 /** Splits a lookup by topic, so that a store that is down delays only its own messages. */
 export interface LookupScope {
   /** Limits the lookup to the topics with these ids. */
-  readonly topicIds: ReadonlySet<string> | undefined;
+  readonly topicIds?: ReadonlySet<string> | undefined;
   /**
    * Called for each topic that is left out. Look it up again, without `late`, once `isReady` returns true. It is
    * polled, because a promise would keep every client that disconnects during an outage in memory.
    */
-  readonly late: ((topicId: string, isReady: () => boolean) => void) | undefined;
+  readonly late?: ((topicId: string, isReady: () => boolean) => void) | undefined;
   /** A name can have messages in two topics. Those that this rejects are left out, and replace no other. */
   readonly mayReadFrom?: ((name: string, topic: Topic) => boolean) | undefined;
 }
@@ -38,7 +38,8 @@ export class LateTopics {
   async wait(topics: readonly Topic[], scope: LookupScope | undefined): Promise<(topicId: string) => boolean> {
     const { clock, indexed } = this.#options;
     const isInScope = (id: string): boolean => scope?.topicIds?.has(id) !== false;
-    if (scope === undefined) await Promise.all(topics.map(({ id }) => indexed(id)));
+    if (scope?.topicIds === undefined && scope?.late === undefined)
+      await Promise.all(topics.map(({ id }) => indexed(id)));
     if (scope?.late === undefined) return isInScope;
     const pending = new Set(topics.filter(({ id }) => isInScope(id)));
     // the subscription has already waited for shards to open

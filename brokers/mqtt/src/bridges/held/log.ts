@@ -90,7 +90,10 @@ export class HeldLog {
   }
 
   /** Only if its queue ends with the name's current value, because a newer one may have crossed in either direction. */
-  async keepsRetainFlag({ key, message }: HeldMessage, retained: MqttServices['retained']): Promise<boolean> {
+  async keepsRetainFlag(
+    { key, message }: HeldMessage,
+    retained: Pick<MqttServices['retained'], 'find'>,
+  ): Promise<boolean> {
     if (!message.retain) return false;
     let current: Message | undefined;
     for await (const [found] of retained.find(message.topic)) current ??= found;

@@ -9,3 +9,7 @@ export function subscriptionQueueOf(containerId: string, linkName: string): stri
   const readable = parts.map((part) => part.replace(/[^\w-]/g, '_').slice(0, 48)).join('.');
   return `amq.gen-${readable}.${createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 24)}`;
 }
+
+export function isSubscriptionQueue(name: string): boolean {
+  return /^amq\.gen-[\w-]*\.[\w-]*\.[0-9a-f]{24}$/.test(name);
+}

@@ -1,0 +1,148 @@
+/** What MQTT's users keep when a topic or an imported queue gets one of their names. */
+import { expect, test } from 'vitest';
+import { Peer } from '../../../brokers/mqtt/test/peer.ts';
+import { command, portOf, withNode } from '../node-fixture.ts';
+import {
+  addUsers,
+  ask,
+  askAs,
+  createAlerts,
+  EVERYTHING,
+  login,
+  publish,
+  sendAndPeek,
+  subscriber,
+  write,
+} from './site.ts';
+import { PASSWORD } from './user.ts';
+
+const SESSION = { clean: false, properties: { sessionExpiryInterval: 600 } };
+
+const withUsers = (users, use, ...sets) =>
+  withNode({ sets: ['brokers.amqp.port=0', 'access.anonymous=admin', ...sets] }, async (node) => {
+    const ports = Object.fromEntries(['admin', 'mqtt', 'amqp'].map((name) => [name, portOf(node, name)]));
+    await addUsers(ports, ...users);
+    await use(ports, node);
+  });
+
+test.each(['device', 'collector', 'app'])('a new topic takes neither the name nor its publishers from the %s', (user) =>
+  withUsers(
+    [user, 'service', 'gateway'],
+    async (ports) => {
+      const readers = [await subscriber(ports, user, 'alerts')];
+      await createAlerts(ports);
+      for (const filter of ['alerts', '#', '$share/g/alerts/#']) readers.push(await subscriber(ports, user, filter));
+      const service = await subscriber(ports, 'service', 'alerts');
+      for (const sender of ['service', 'gateway', user, 'service']) await publish(ports, sender, 'alerts', sender);
+      for (const reader of readers) expect(await reader.take(2)).toEqual(['gateway', user]);
+      expect(await service.take(2)).toEqual(['service', 'service']);
+    },
+    'brokers.mqtt.amqpVirtualHost=/',
+  ),
+);
+
+test('a topic whose name had no limited reader is shared, and a later rule does not change that', () =>
+  withUsers(['service', 'gateway'], async (ports) => {
+    await createAlerts(ports);
+    await addUsers(ports, 'device');
+    const service = await subscriber(ports, 'service', 'alerts');
+    for (const sender of ['device', 'gateway']) await publish(ports, sender, 'alerts', sender);
+    expect(await service.take(1)).toEqual(['gateway']);
+  }));
+
+test.each([
+  ['device', 'service'],
+  ['service', 'device'],
+])('a group keeps the messages of an offline %s while a %s reads', (away, online) =>
+  withUsers([away, online], async (ports) => {
+    await createAlerts(ports);
+    await (await subscriber(ports, away, '$share/g/alerts', 'away', SESSION)).leave();
+    const member = await subscriber(ports, online, '$share/g/alerts');
+    for (const sender of [away, online]) await publish(ports, sender, 'alerts', sender);
+    expect(await member.take(1)).toEqual([online]);
+    expect(await (await login(ports, away, 'away', SESSION)).take(1)).toEqual([away]);
+  }),
+);
+
+test('HTTP deletes the retained messages of a name that its user has the rights to', () =>
+  withUsers(['device', 'service', 'gateway'], async (ports) => {
+    await createAlerts(ports);
+    const owners = ['device', 'service'];
+    const retained = async (user) =>
+      JSON.parse(await askAs(ports, user, 'GET', '/api/v1/retained')).messages.map(({ value }) => value);
+    for (const [deleters, left] of [
+      [['device'], ['service']],
+      [['service'], ['device']],
+      [['gateway'], []],
+      [['service', 'gateway'], []],
+    ]) {
+      for (const user of owners) await publish(ports, user, 'alerts', user, { retain: true });
+      for (const user of deleters) await askAs(ports, user, 'POST', '/api/v1/retained/delete', { filter: 'alerts' });
+      expect((await Promise.all(owners.map(retained))).flat(), `${deleters}`).toEqual(left);
+    }
+  }));
+
+test('a bridge with mqttOnly keeps the name in both directions, and never reaches the topic', () =>
+  withNode({}, async (hub) => {
+    const port = portOf(hub, 'mqtt');
+    const remote = await Peer.connect(port, 'remote');
+    await remote.publish('ready/1', 'ready', { retain: true });
+    await remote.subscribe('alerts', { qos: 1, nl: true });
+    const bridge = {
+      name: 'hub',
+      address: `127.0.0.1:${port}`,
+      mqttOnly: true,
+      topics: [{ pattern: '#', direction: 'both' }],
+    };
+    await withUsers(
+      ['service', 'gateway'],
+      async (ports) => {
+        await (await subscriber(ports, 'gateway', 'ready/1')).take(1);
+        await createAlerts(ports);
+        for (const sender of ['service', 'gateway'])
+          await publish(ports, sender, 'alerts', sender, { retain: sender === 'service' });
+        expect(await remote.take(1)).toEqual(['gateway']);
+        await addUsers(ports, 'device');
+        const device = await subscriber(ports, 'device', 'alerts');
+        await remote.publish('alerts', 'remote');
+        expect(await device.take(1)).toEqual(['remote']);
+      },
+      `brokers.mqtt.bridges=${JSON.stringify([bridge])}`,
+    );
+  }));
+
+const definitions = (name) => ({
+  users: [{ name: 'app', password: PASSWORD, tags: [] }],
+  permissions: [{ user: 'app', vhost: '/', ...EVERYTHING }],
+  queues: [{ name, vhost: '/', durable: true }],
+});
+
+test("a queue from RabbitMQ's export takes neither the MQTT name nor a later topic", () =>
+  withUsers(['gateway'], async (ports) => {
+    expect(await ask(ports, 'POST', '/api/definitions', { ...definitions('jobs'), rabbit_version: '4.2.0' })).toContain(
+      'amqp-.NAME',
+    );
+    const gateway = await subscriber(ports, 'gateway', 'jobs');
+    await sendAndPeek(ports, 'jobs', 'forged');
+    await publish(ports, 'gateway', 'jobs', 'message');
+    expect(await gateway.take(1)).toEqual(['message']);
+    await write(ports, 'jobs', 'record');
+    expect(await sendAndPeek(ports, 'jobs', 'last')).toEqual(['forged', 'last']);
+  }));
+
+test("an administrator's other queues stay shared, and status lists them until rules confirm that", () =>
+  withUsers(['device'], async (ports, node) => {
+    const run = async (line) => (await command(line.split(' '), { node })).out;
+    await ask(ports, 'PUT', '/api/queues/%2F/declared', { durable: true });
+    await ask(ports, 'POST', '/api/definitions', definitions('imported'));
+    const device = await subscriber(ports, 'device', 'imported');
+    await write(ports, 'imported', 'record');
+    await publish(ports, 'device', 'imported', 'device');
+    expect(await device.take(1)).toEqual(['device']);
+    expect(await sendAndPeek(ports, 'imported', 'last')).toEqual(['record', 'last']);
+    await sendAndPeek(ports, 'own', 'last');
+    const listed = async () => (await run('status')).match(/(?<=")(declared|imported|own)(?=")/g)?.sort();
+    await expect.poll(listed, { timeout: 30_000 }).toEqual(['declared', 'imported']);
+    await run('acl add allow app read,write topic imported');
+    await expect.poll(listed, { timeout: 30_000 }).toEqual(['declared']);
+  }));
