@@ -184,6 +184,8 @@ test('the node warns before retention overtakes a queue, and a hold keeps what i
   expect(await check(3 * bytes)).toEqual([true, 0]);
   expect((await command(['queue', 'set', 'slow', '--hold', 'true'], { node })).out).toContain('hold');
   expect(await check(1)).toEqual([false, 0]);
+  expect((await command(['queue', 'set', 'unused', '--hold', 'true'], { node })).error).toContain('nothing is held');
+  await command(['queue', 'delete', 'unused'], { node });
   expect(await api('topics/brief')).toMatchObject({ heldBy: 'queue "slow"' });
   await api('queues/slow/settle', { receipts });
   expect(await check(1)).toEqual([false, 2]);

@@ -35,11 +35,12 @@ async function connect(node, username, more) {
   return client;
 }
 
-async function kafkaLogin(node, username, mechanism, retries = 0) {
+async function kafkaLogin(node, username, mechanism) {
   const admin = new Kafka({
     brokers: [`127.0.0.1:${portOf(node, 'kafka')}`],
     sasl: { mechanism, username, password: 'p' },
-    retry: { retries },
+    retry: { retries: 0 },
+    authenticationTimeout: 30_000,
     logLevel: logLevel.NOTHING,
   }).admin();
   return await admin
@@ -96,9 +97,11 @@ test('while the hook fails, no protocol reports a wrong password', async () => {
     await expect(connect(node, 'app')).rejects.toThrow("Couldn't connect");
     await expect(amqp.connect(`amqp://app:p@127.0.0.1:${portOf(node, 'amqp')}`)).rejects.toThrow('541');
     expect((await fetchAs(node, 'app:p')).status).toBe(503);
-    expect(await kafkaLogin(node, 'app', 'plain')).toContain('Closed connection');
-    hook.answer = () => 200;
+    hook.logins = [];
+    hook.answer = () => (hook.logins.length > 1 ? 200 : 503);
     expect(await kafkaLogin(node, 'app', 'plain')).toBe('connected');
+    hook.answer = () => 503;
+    expect(await kafkaLogin(node, 'app', 'plain')).toContain('Closed connection');
   });
 });
 

@@ -8,18 +8,32 @@ import rhea from 'rhea';
 import { expect, test } from 'vitest';
 import { command, configIn, inFolder, portOf, urlOf, withNode } from '../node-fixture.ts';
 import { ask } from '../two-users/site.ts';
+import { PASSWORD } from './clients.ts';
+import { importUser } from './life-cycle-cases.ts';
 
 const sets = ['brokers.amqp.port=0'];
 
-function connect(node, id = 'client') {
+function connect(node, id = 'client', username = undefined) {
   const container = rhea.create_container({ id });
   for (const event of ['error', 'disconnected']) container.on(event, () => {});
-  return container.connect({ host: '127.0.0.1', port: portOf(node, 'amqp'), reconnect: false });
+  return container.connect({
+    host: '127.0.0.1',
+    port: portOf(node, 'amqp'),
+    reconnect: false,
+    ...(username && { username, password: PASSWORD }),
+  });
 }
 
-async function subscribe(node, address, id) {
-  const source = { address, durable: 2, expiry_policy: 'never', distribution_mode: 'copy', capabilities: ['topic'] };
-  const link = connect(node, id).open_receiver({ name: 'news', source });
+async function subscribe(node, address, id, { user, ...more } = {}) {
+  const source = {
+    address,
+    durable: 2,
+    expiry_policy: 'never',
+    distribution_mode: 'copy',
+    capabilities: ['topic'],
+    ...more,
+  };
+  const link = connect(node, id, user).open_receiver({ name: 'news', source });
   if (address === undefined) link.local.attach.source = null;
   const got = [];
   const closed = once(link, 'receiver_close');
@@ -59,6 +73,26 @@ test('a subscription keeps its messages while it is detached, also across a rest
     } finally {
       await node.stop();
     }
+  }));
+
+test('a subscription has one receiver, who may read its key, and needs the expiry policy never', () =>
+  withNode({ sets }, async (node) => {
+    const permission = { user: 'b', vhost: '/', exchange: 'amq.topic', write: '^b', read: '^b' };
+    await importUser(node, 'b', {}, { topic_permissions: [permission] });
+    const refusalOf = async (address, user) => {
+      const { link, closed } = await subscribe(node, address, 'client', { user });
+      await closed;
+      return link.error.description;
+    };
+    const first = await subscribe(node, '/topic/a');
+    expect(await refusalOf('/topic/a')).toContain('exclusive');
+    await first.end('detach');
+    await publish(node, '/topic/a', 'secret');
+    for (const address of ['/topic/b', undefined]) expect(await refusalOf(address, 'b')).toContain("topic 'a'");
+    const { got } = await subscribe(node, '/topic/a');
+    await expect.poll(() => got).toEqual(['secret']);
+    const { link } = await subscribe(node, '/topic/a', 'other', { expiry_policy: undefined });
+    expect(link.source.expiry_policy).toBe('link-detach');
   }));
 
 test('another topic replaces the subscription, and unsubscribing leaves nothing behind', () =>

@@ -384,6 +384,15 @@ export class Session implements HostSession {
 
   #checkOwner({ id, name, identity }: KnownQueue): void {
     if (identity.exclusive && !this.#exclusiveQueues.has(id)) throw queueLockedError(name, identity.vhost);
+    if (!isSubscriptionQueue(name)) return;
+    // a durable subscription belongs to the users who could have made it, so that it outlives a credential
+    const { catalog } = this.#client.topology;
+    for (const { source, routingKey } of catalog.bindingsTo(id)) {
+      const exchange = catalog.byId(source);
+      if (exchange?.kind !== 'exchange') continue;
+      this.#client.allow('read', 'exchange', exchange.name, exchange.resource);
+      this.#client.allowKey('read', exchange, routingKey);
+    }
   }
 
   #uniqueName(prefix: string): string {

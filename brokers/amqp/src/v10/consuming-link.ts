@@ -39,7 +39,8 @@ export class ConsumingLink implements Link, Consumer {
   readonly isPresettled: boolean;
   /** Even a presettled message stays in its queue until all its frames are written. */
   readonly noAck = false;
-  readonly exclusive = false;
+  /** Two receivers of a durable subscription would each miss half of its messages. */
+  exclusive = false;
   readonly arguments: Map<string, FieldValue> = new Map();
   readonly #session: ConsumingSession;
   readonly #wantsCopies: boolean;
@@ -95,6 +96,7 @@ export class ConsumingLink implements Link, Consumer {
         `the filter '${this.#filters.unsupported}' is not supported: bind a queue to a headers or topic exchange instead`,
       );
     this.#queueName = await this.#terminus.source(subscriptionQueueOf(this.#transport.containerId, this.tag));
+    this.exclusive = this.#terminus.isDurable;
     this.#queue = await this.#transport.host.queue(this.#queueName, 'read');
     this.#subscription = await this.#queue.consume(this);
     // the permission may have been revoked while we waited for the queue

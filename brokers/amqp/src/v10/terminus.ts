@@ -37,7 +37,11 @@ export class Terminus {
     const wanted = fields.any(fields.code === CODE.source ? 10 : 6);
     const all = [wanted, ...itemsOf(wanted)].map((each) => each?.value);
     this.#wantedCapabilities = NODE_KINDS.filter((kind) => all.includes(kind));
-    this.#wantsDurability = Boolean(fields.any(1)?.value) && (fields.any(2)?.value ?? 'never') === 'never';
+    this.#wantsDurability = Boolean(fields.any(1)?.value) && fields.any(2)?.value === 'never';
+  }
+
+  get isDurable(): boolean {
+    return this.#durableQueue !== undefined;
   }
 
   get isTemporary(): boolean {
@@ -50,7 +54,7 @@ export class Terminus {
 
   /** The six fields that a source and a target share, as they are in effect. */
   commonFields(): (TypedValue | undefined)[] {
-    const isDurable = this.#durableQueue !== undefined;
+    const { isDurable } = this;
     return [
       optional(this.address, types.wrap_string),
       types.wrap_uint(isDurable ? 1 : 0), // durable: configuration, or none

@@ -42,6 +42,10 @@ export class Identity {
     return this.#authenticator === undefined ? [] : MECHANISMS;
   }
 
+  get canRepeatStep(): boolean {
+    return this.#mechanism === 'PLAIN';
+  }
+
   /** Whether the next frame is a raw SASL token instead of a request. */
   get expectsRawToken(): boolean {
     return this.#usesRawTokens && this.#mechanism !== undefined;

@@ -1,15 +1,21 @@
+import { retryUntil } from '@robustmq/broker-common/internal';
 import { type Api, defineApi } from '../api/api.ts';
 import { ERRORS } from '../error-codes.ts';
 import { saslAuthenticateSchema } from '../schema/sasl-authenticate.ts';
+import type { SaslStep } from './identity.ts';
 
 const EMPTY_BYTES = new Uint8Array(0);
+/** A login waits this long for a failing hook: kafkajs gives up after 10 s, or if the connection closes. */
+const RETRY_MS = 7000;
 
 /** Runs one step of the chosen mechanism. No other request on the connection is processed until the step finishes. */
 export const saslAuthenticate: Api = defineApi(saslAuthenticateSchema, async ({ authBytes }, context) => {
   const { identity, services, logger } = context;
+  const { clock } = services;
+  const attempt = (): Promise<SaslStep | undefined> => identity.step(Buffer.from(authBytes));
   const release = context.hold();
   try {
-    const step = await identity.step(Buffer.from(authBytes));
+    const step = await (identity.canRepeatStep ? retryUntil(clock, clock.monotonic() + RETRY_MS, attempt) : attempt());
     if (step === undefined)
       return {
         errorCode: ERRORS.ILLEGAL_SASL_STATE,

@@ -73,6 +73,9 @@ const queueDescribe: Command = {
   },
 };
 
+const NOTHING_HELD =
+  'warning: nothing is held yet, because the queue has read no topic. To add one: queue reset QUEUE --topic TOPIC --to earliest. Kafka consumer groups and RocketMQ remoting groups cannot hold records\n';
+
 const queueSet: Command = {
   name: 'queue set',
   summary: 'Create a queue, or change its settings',
@@ -110,6 +113,8 @@ const queueSet: Command = {
       from: given('from'),
       hold: given('hold', (text) => (/^(true|false)$/.test(text) ? text === 'true' : undefined)),
     });
+    if (settings.hold === true && (await new AdminClient(call).get<QueueJson>(pathOf(call))).positions.length === 0)
+      call.io.error(NOTHING_HELD);
     return printResult(call, settings, () => `${nameOf(call)}: ${settingsText(settings)}\n`);
   },
 };
