@@ -43,6 +43,7 @@ async function serverFor(login) {
     login: async () => login,
     unnamed: () => login,
     hasUser: () => false,
+    auditSynced() {},
     check: (_, operation, resource) => {
       asked.push([operation, resource.name ?? resource.type]);
       return false;

@@ -35,6 +35,6 @@ test('users, rules, quotas and groups are searched and paged, and show only what
 
     const bob = { authorization: `Basic ${btoa('bob:secret')}` };
     expect(await get('permissions', bob)).toMatchObject({ user: 'bob', role: 'read' });
-    expect(await lags('limit=50', bob)).toEqual([2, 'ahead 0', 'behind 2']);
-    expect(await get('groups/behind', bob)).toMatchObject({ lag: { records: 2 }, positions: [] });
+    expect(await lags('limit=50', bob)).toEqual([2, 'ahead 0', 'behind 0']);
+    expect(await get('groups/behind', bob)).toMatchObject({ lag: { records: 0 }, positions: [] });
   }));

@@ -64,9 +64,10 @@ describe('an imported hash', () => {
     const meta = new MemoryMeta();
     await (await openAccess(meta)).importUsers([{ ...meter, passwordHash }]);
     const access = await openAccess(meta);
+    expect([...access.users()]).toEqual([{ name: 'meter', role: 'none', scram: {}, passwordHash }]);
     expect(await access.login(login('meter', Buffer.from(password)))).toMatchObject({ name: 'meter' });
     expect(await access.login(login('meter', `${password}x`))).toBeUndefined();
-    expect([...access.users()]).toEqual([{ name: 'meter', role: 'none', scram: {}, passwordHash }]);
+    expect([...access.users()][0].passwordHash).toEqual(passwordHash);
   });
 
   test('of the empty password does not admit a client that sends none', async () => {

@@ -6,6 +6,7 @@ import {
   UNEXPANDED_PASSWORD,
 } from '@robustmq/broker-common/internal';
 import { type Principal, RobustError } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { ICEBERG } from '../features/tables/paths.ts';
 import type { Permission } from './allow.ts';
@@ -61,7 +62,7 @@ export function authenticateClients(app: FastifyInstance, access: Access, guard:
       return;
     }
     if (
-      AccessStore.of(access).isOutdated &&
+      servicesOf(access).get(AccessStore)?.isOutdated &&
       !(request.method === 'GET' && STATUS_ROUTES.includes(request.routeOptions.url))
     )
       throw rulesOutdated();

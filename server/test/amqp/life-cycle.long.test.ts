@@ -154,6 +154,10 @@ test.each([
     await contentsOf(admin, 'a-work').toEqual(['x']);
     await metric(node, 'robust_amqp_dead_letters_refused_total').toBe(1);
     expect(await drainQueue(admin, 'other')).toEqual([]);
+    await run(node, 'user delete app --revoke');
+    await send(admin, 'amq.fanout', 'a-work', 'revoked');
+    await metric(node, 'robust_amqp_dead_letters_refused_total').toBeGreaterThan(1);
+    expect(await drainQueue(admin, 'a-work')).toEqual([]);
   }),
 );
 

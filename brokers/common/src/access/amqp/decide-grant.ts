@@ -46,6 +46,7 @@ export function decideByGrant(
   if (resource.type !== 'topic' && resource.type !== 'mqtt-topic') return undefined;
   const { amqp = author.amqp, isForeign }: Pick<Resource, 'type'> & Partial<Omit<AmqpResource, 'type'>> = resource;
   const isGone = isAuthorGone(store, author);
+  if (isGone && store.isRevoked(name)) return { allowed: false };
   const isOutside = isForeign?.() === true || (resource.type === 'mqtt-topic' && resource.isMqttOnly?.() !== true);
   const byPermission = grant.byPermission === true && !isOutside;
   // without a generation, the author's rights are unknown, and may not have reached other protocols
