@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Queues } from '@robustmq/broker-common';
-import { Pace, silentLogger, systemClock } from '@robustmq/core';
+import { encodeBatch, Pace, silentLogger, systemClock } from '@robustmq/core';
 import { servicesOf } from '@robustmq/core/internal';
 import { connect } from 'amqplib';
 import { Kafka } from 'kafkajs';
@@ -164,6 +164,24 @@ test('a backlog has no markers or aborted records, covers uncommitted shards, an
   await expectQueue('share', 'payers', { ready: 4, consumers: 1, totals: { published: 12 } });
   await expectQueue('rocketmq-pull', 'auditors', { ready: 4 });
   expect(await receive('payers', 'paid', 99)).toHaveLength(4);
+});
+
+test('expired messages leave a backlog before a consumer reaches them', async () => {
+  await api('topics', { name: 'offers', settings: { shards: 1 } });
+  await api('queues/buyers/receive', { topic: 'offers' });
+  await commitOffset(portOf(node, 'rocketmq-remoting'), 'browsers', 'offers', 0);
+  const records = [1, 3_600_000, 61_000, undefined].map((ttl) => ({
+    timestamp: Date.now() - 60_000,
+    key: null,
+    value: Buffer.from('x'),
+    headers: ttl === undefined ? [] : [{ key: 'robust.ttl', value: Buffer.from(`${ttl}`) }],
+  }));
+  await node.storage.shard(node.storage.topic('offers'), 0).append([encodeBatch(records)]);
+  await expectQueue('share', 'buyers', { ready: 2 });
+  await node.storage.alterTopic('offers', { messageTtlMs: 1000 });
+  await expectQueue('share', 'buyers', { ready: 1 });
+  await expectQueue('rocketmq-pull', 'browsers', { ready: 1 });
+  expect(await receive('buyers', 'offers', 9)).toHaveLength(1);
 });
 
 test('the node warns before retention overtakes a queue, and a hold keeps what is unfinished', async () => {

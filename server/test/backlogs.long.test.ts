@@ -1,6 +1,8 @@
 import { connect } from 'amqplib';
 import { expect, test } from 'vitest';
+import { bridgesSetting, Link } from '../../test/support/bridge-site.ts';
 import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
+import { scriptedBroker } from '../../test/support/scripted-mqtt-broker.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
 import { backlogsAt, commitOffset, fill } from './backlogs.ts';
 import { inFolder } from './node-fixture.ts';
@@ -124,6 +126,53 @@ test('20,000 messages that wait for a retry hold back no others after a failover
       expect(await other.receive('workers', 'jobs', 9)).toMatchObject([{ offset: 20_000, deliveries: 1 }]);
     } finally {
       await nodes.kill();
+    }
+  }),
+);
+
+test('the holds of a queue and a bridge outlast the loss of their nodes', { timeout: 240_000 }, () =>
+  inFolder(async (folder) => {
+    const hub = await scriptedBroker();
+    const link = await Link.open(Number(hub.address.split(':')[1]));
+    link.cut();
+    const topics = [{ pattern: 'bridged', direction: 'out', qos: 1 }];
+    const bridge = bridgesSetting([{ name: 'hub', address: link.address, hold: true, topics }]);
+    const nodes = new ClusterNodes({ folder, sets: [bridge, 'storage.maintenanceIntervalMs=100'] });
+    const names = ['queued', 'bridged', 'unheld'];
+    try {
+      await nodes.begin();
+      let admin = at(nodes.portsOf(1));
+      const answerTo = (...request) => expect.poll(() => admin.api(...request), POLL_OPTIONS);
+      const settings = { shards: 1, segment: { bytes: 1024 }, retention: { bytes: 1 } };
+      for (const name of names) await admin.api('topics', { name, settings });
+      await answerTo('queues/slow', { hold: true }, 'PATCH').toHaveProperty('settings');
+      await answerTo('queues/slow/receive', { topic: 'queued' }).toMatchObject({ messages: [] });
+      await answerTo('topics/bridged').toMatchObject({ heldBy: 'bridge hub' });
+      const writeAll = async () => {
+        for (const name of names)
+          await expect.poll(() => admin.write(name, 100), POLL_OPTIONS).not.toHaveProperty('error');
+      };
+      const hosts = [() => admin.queue('share', 'slow'), async () => (await admin.api('bridges')).bridges[0]];
+      await writeAll();
+      for (const [round, hostOf] of hosts.entries()) {
+        const { node } = await hostOf();
+        await nodes.node(node).kill();
+        admin = at(nodes.portsOf(nodes.others(node)[0]));
+        await expect.poll(async () => (await hostOf()).node, POLL_OPTIONS).toBeOneOf(nodes.others(node));
+        await writeAll();
+        // shows that retention has run since the failover
+        const oldest = async () => (await admin.api('topics/unheld/shards/0')).offsets?.logStart;
+        await expect.poll(oldest, POLL_OPTIONS).toBeGreaterThan(100 * round);
+        if (round === 0) await nodes.start(node).then(() => nodes.allUp());
+      }
+      link.restore();
+      await expect.poll(() => hub.accepted.length, POLL_OPTIONS).toBe(300);
+      const offsets = [];
+      while (offsets.at(-1) !== 299)
+        offsets.push(...(await admin.receive('slow', 'queued', 300)).map(({ offset }) => offset));
+      expect(offsets).toHaveLength(300);
+    } finally {
+      await Promise.all([nodes.kill(), link.close(), hub.close()]);
     }
   }),
 );

@@ -118,7 +118,7 @@ test('a node reports when none of its brokers supports groups', () =>
     expect((await command(['group', 'ls'], { node })).error).toMatch(/^NOT_SUPPORTED: no broker on this node has/);
   }));
 
-test('the lag metric has a bounded number of series, and opens few shards', () =>
+test('the lag metric has a bounded number of series, and covers shards that were not open', () =>
   withGroups(async ({ groups, node }) => {
     await node.storage.createTopic('wide', { overrides: { shards: 500 } });
     for (let i = 0; i < 1500; i++) groups.add(`g${i}`, [{ topic: 'orders', shard: 0, offset: i < 3 ? i : 9 }]);
@@ -134,15 +134,9 @@ test('the lag metric has a bounded number of series, and opens few shards', () =
       [10, 9, 8].map((lag, i) => `robust_group_lag_records{group="g${i}",topic="orders"} ${lag}`),
     );
     expect(series.at(-1)).toBe('robust_group_lag_records{group="",topic=""} 500');
-    expect(text).toMatch(/^robust_group_lag_unknown_shards 500$/m);
-    const metric = (name: string, all: string): number => Number(new RegExp(`^${name} (\\d+)$`, 'm').exec(all)?.[1]);
-    // each scrape opens ten more shards for later scrapes
-    const scrapes = 6;
-    expect(metric('robust_shards_open', text)).toBeLessThanOrEqual(2 + 10);
-    for (let i = 2; i < scrapes; i++) await scrape();
-    const later = await scrape();
-    expect(metric('robust_group_lag_unknown_shards', later)).toBeLessThan(500);
-    expect(metric('robust_shards_open', later)).toBeLessThanOrEqual(2 + 10 * scrapes);
+    const unknownIn = (all: string): number => Number(/^robust_group_lag_unknown_shards (\d+)$/m.exec(all)?.[1]);
+    expect(unknownIn(text)).toBeLessThan(500);
+    await expect.poll(async () => unknownIn(await scrape())).toBe(0);
   }));
 
 /**

@@ -189,6 +189,7 @@ const administration = [
   ...['GET_ALL_TOPIC_LIST_FROM_NAMESERVER', 'GET_TOPICS_BY_CLUSTER', 'GET_ALL_TOPIC_CONFIG'].map((way) =>
     request(way, ['describe topic t-shared'], noFields, { shows: 't-shared' }),
   ),
+  request('VIEW_BROKER_STATS_DATA', ['describe topic'], () => ({ statsName: 'TOPIC_PUT_NUMS', statsKey: 't-shared' })),
   request('UPDATE_AND_CREATE_TOPIC', ['create topic', 'describe topic'], (a) => queues(a.newTopic, 1), {
     effect: isCreated,
     audit: '1 queues',

@@ -30,6 +30,7 @@ import { FORBIDDEN_CHARACTERS } from './codec/byte-reader.ts';
 import { isDelayed } from './delayed.ts';
 import {
   asStorageError,
+  type PreparedWill,
   type PreparedWithCopies,
   type Publishing,
   type PublishPath,
@@ -132,6 +133,15 @@ class AmqTopicPublishing implements PublishPath {
     return this.#track(this.#prepare(message, sender, this.#copies.isSupported));
   }
 
+  async prepareWill(will: Message, sender: Sender, inTransaction: boolean): Promise<PreparedWill> {
+    const { records, copy } = (await this.#prepareCopy(will, sender.principal, undefined, inTransaction)) ?? {};
+    const finish = async (): Promise<void> => {
+      if (copy !== undefined) await this.#track(new Promise((resolve) => void copy.store(resolve)));
+      else if (records !== undefined) this.#counts.settled(will.topic, undefined);
+    };
+    return { publish: await this.#publishing.prepare(will, sender), copies: records, finish };
+  }
+
   settled(shards: Iterable<Shard>): Promise<void> {
     return this.#publishing.settled(shards);
   }
@@ -209,6 +219,14 @@ class AmqTopicPublishing implements PublishPath {
     const denial = isToldOfDenial(sender, message) && token !== 0 ? copies?.denial : undefined;
     const answers = new CombinedSink(from, token === 0 ? 1 : 2, denial); // the topic does not answer for QoS 0
     void this.#track(answers.complete);
+    if (sender.isWill === true && copy !== undefined) {
+      const published: PublishSink['published'] = (_, error) => {
+        answers.published(token, error, name);
+        if (error === undefined) void copy.store(() => answers.published(token, undefined, name));
+        else answers.published(token, error, name);
+      };
+      return this.#publishing.store(checked, { published }, token, name);
+    }
     if (sender.retries === true && copy !== undefined && token !== 0)
       return copy.store((error) => {
         answers.published(token, error, name);

@@ -170,7 +170,7 @@ export class MqttBroker implements Broker {
       cluster,
       wills: {
         mayPublish,
-        prepare: (will, sender) => wills.prepare(will, sender),
+        prepare: (...will) => wills.prepare(...will),
       },
       forgetMember: (group, filter, client) => this.#services.shared.forget(group, filter, client),
       isDeleted,

@@ -27,6 +27,8 @@ export interface Sender {
   readonly shards?: Set<Shard>;
   /** The sender repeats a refused message until it is stored, so a refusal by AMQP must leave no copy in the topic. */
   readonly retries?: boolean;
+  /** A will is repeated until its topic has it, so AMQP queues get it only then, and cannot refuse it for others. */
+  readonly isWill?: boolean;
   /** The sender uses MQTT 5, and so can be told that a bound AMQP queue was denied its copy. */
   readonly hasReasonCodes?: boolean;
   /** The promise for the sender's previous message, if that is still pending. This message is queued after it. */
@@ -43,6 +45,13 @@ export interface PublishPath extends Pick<Publishing, 'publish' | 'prepare' | 's
   readonly reachesAmqp?: boolean;
   /** Like `prepare`, for a caller that stores the copies for AMQP queues in the same transaction. */
   prepareWithCopies?(message: Message, sender: Sender): Promise<PreparedWithCopies>;
+  /** Stores nothing yet. Without `inTransaction`, all copies are left to {@link PreparedWill.finish}. */
+  prepareWill?(will: Message, sender: Sender, inTransaction: boolean): Promise<PreparedWill>;
+}
+
+export interface PreparedWill extends Pick<PreparedWithCopies, 'publish' | 'copies'> {
+  /** Stores the remaining copies, once the transaction has committed. Never rejects. */
+  finish?(): Promise<void>;
 }
 
 export interface PreparedWithCopies {

@@ -59,7 +59,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   readonly inbox: Inbox;
   /** Only a bridge sets these. `onRetained` is called when a message from the log is queued with the retain flag. */
   declare needsAck: DeliverySink['needsAck'];
-  declare onEventDropped: ((name: string) => void) | undefined;
+  declare onDropped: DeliverySink['onDropped'];
   declare onRetained: ((name: string) => void) | undefined;
   declare readOwn: ResendOptions['readOwn'];
   readonly #session: Session;
@@ -160,13 +160,20 @@ export class Subscriber implements DeliverySink, GroupMember {
     this.#sendEvents();
   }
 
-  dropEvents(): void {
+  /** Reports the waiting messages that the session's next connection will not see again. */
+  dropUnsent(): void {
+    const queued = this.#session.queuedMessages();
+    const next = this.#positions(queued.length > 0 ? this.currentPositions().next : []);
+    for (const { message, qos, tail, offset = 0 } of queued) {
+      const isLost = tail ? qos === 0 && offset < (next.get(tail.shard) ?? 0) : SysTopics.isIn(message.topic);
+      if (isLost) this.onDropped?.(message.topic);
+    }
     for (const outbound of this.#events?.take(Number.POSITIVE_INFINITY) ?? []) this.#dropEvent(outbound);
   }
 
   #dropEvent({ message }: Outbound): void {
     this.#services.events.dropped.value++;
-    this.onEventDropped?.(message.topic);
+    this.onDropped?.(message.topic);
   }
 
   held(group: GroupMembership): ShardOffset[] {

@@ -1,7 +1,7 @@
-import type { Message, Publish } from '@robustmq/broker-common';
+import type { Message } from '@robustmq/broker-common';
 import type { Principal, StorageError } from '@robustmq/core';
 import { isServerOnly } from './handlers/publish.ts';
-import type { PublishPath, Sender } from './publishing.ts';
+import type { PreparedWill, PublishPath, Sender } from './publishing.ts';
 import { SysTopics } from './sys-topics.ts';
 
 /** Routes a will in the same way as a PUBLISH with the same topic name. */
@@ -22,7 +22,12 @@ export class Wills {
     if (this.#handleReservedName(will)) return true;
     const error = await new Promise<StorageError | undefined>((resolve) => {
       // a non-zero token requests an answer, even with QoS 0
-      void this.#publishing.publish(will, { principal }, { published: (_, refusal) => resolve(refusal) }, 1);
+      void this.#publishing.publish(
+        will,
+        { principal, isWill: true },
+        { published: (_, refusal) => resolve(refusal) },
+        1,
+      );
     });
     return error === undefined || !(error.retryable || error.code === 'CLOSED');
   }
@@ -31,12 +36,14 @@ export class Wills {
    * Prepares the will of a stored session for appending. Returns `undefined` if there is nothing to store.
    * @throws StorageError
    */
-  async prepare(will: Message, sender: Sender): Promise<Publish | undefined> {
+  async prepare(will: Message, sender: Sender, inTransaction: boolean): Promise<PreparedWill | undefined> {
     if (this.#handleReservedName(will)) return undefined;
-    const publish = await this.#publishing.prepare(will, sender);
+    const prepared = (await this.#publishing.prepareWill?.(will, sender, inTransaction)) ?? {
+      publish: await this.#publishing.prepare(will, sender),
+    };
     // the will must be stored after the client's earlier messages
-    await this.#publishing.settled([publish.shard]);
-    return publish;
+    await this.#publishing.settled([prepared.publish.shard]);
+    return prepared;
   }
 
   /**

@@ -345,6 +345,51 @@ test('a QoS 2 message of a persistent session that a full queue refuses reaches 
     for (const queue of ['roomy', 'full']) await expect.poll(() => drainQueue(channel, queue)).toEqual(['once']);
   }));
 
+test.each([
+  ['clean', {}],
+  ['persistent', PERSISTENT_SESSION],
+])('the will of a %s session reaches its other receivers once if a queue is full', (_, session) =>
+  withBridge(async (node, channel) => {
+    await declareAndBind(channel, 'full', 'a.*', { maxLength: 1, arguments: { 'x-overflow': 'reject-publish' } });
+    await declareAndBind(channel, 'roomy', 'a.*');
+    await declareAndBind(channel, 'memory', 'a.*', { exclusive: true });
+    const subscriber = await mqttOn(node, 's', { filter: 'a/+' });
+    for (const text of ['fits', 'refused']) {
+      const device = await mqttOn(node, 'd', {
+        ...session,
+        will: { topic: 'a/w', payload: Buffer.from(text), qos: 1 },
+      });
+      await publish(device, 'b/c', 'connected');
+      device.drop();
+      expect(await subscriber.take(1)).toEqual([text]);
+    }
+    // a client's next connection waits for its will
+    await publish(await mqttOn(node, 'd', session), 'b/c', 'back');
+    for (const queue of ['roomy', 'memory']) expect(await drainQueue(channel, queue)).toEqual(['fits', 'refused']);
+    expect([await drainQueue(channel, 'full'), await counts(node, 'amqp')]).toEqual([['fits'], [1, 1]]);
+  }),
+);
+
+test('the delayed copy of a QoS 2 message is stored once, however often the message is sent', () =>
+  withBridge(async (node, channel) => {
+    await channel.assertExchange('later', 'x-delayed-message', { arguments: { 'x-delayed-type': 'fanout' } });
+    await channel.bindExchange('later', 'amq.topic', 'a.*');
+    await channel.assertQueue('late');
+    await channel.bindQueue('late', 'later', '');
+    await declareAndBind(channel, 'full', 'a.b', { maxLength: 1, arguments: { 'x-overflow': 'reject-publish' } });
+    await send(channel, '', 'full', 'first');
+    const device = await mqttOn(node, 'd', PERSISTENT_SESSION);
+    const after = (ms) => ({ qos: 2, messageId: ms, properties: { userProperties: { 'x-delay': `${ms}` } } });
+    expect(await publish(device, 'a/b', 'once', after(50))).toBe(QUOTA_EXCEEDED);
+    await drainQueue(channel, 'full');
+    expect(await publish(device, 'a/b', 'once', after(50))).toBe(0);
+    await publish(device, 'a/c', 'then', after(500));
+    const got = [];
+    await channel.consume('late', ({ content }) => got.push(`${content}`), { noAck: true });
+    await expect.poll(() => got).toContain('then');
+    await expect.poll(() => got.toSorted()).toEqual(['once', 'then']);
+  }));
+
 test('a message that arrives before the AMQP broker has started waits for it', () =>
   inFolder(async (folder) => {
     const [mqtt] = await freePorts(1);

@@ -100,6 +100,27 @@ export const LIFE_CYCLE_CASES = {
     }
   },
 
+  async 'basic.get does not count as a consumer'(node) {
+    await importUser(node, 'service');
+    const channel = await channelOn(node, { user: 'service' });
+    await channel.assertQueue('polled');
+    for (const text of ['1', '2']) await send(channel, '', 'polled', text);
+    await channel.get('polled');
+    expect(await channel.checkQueue('polled')).toMatchObject({ messageCount: 1, consumerCount: 0 });
+  },
+
+  async "a stream's message count is the number of dead letters that it has received"(node) {
+    await importUser(node, 'service');
+    const [channel, got] = [await channelOn(node, { user: 'service' }), []];
+    await channel.assertQueue('history', { arguments: { 'x-queue-type': 'stream' } });
+    await channel.assertQueue('brief', { messageTtl: 0, deadLetterExchange: '', deadLetterRoutingKey: 'history' });
+    await channel.prefetch(9);
+    await channel.consume('history', (message) => got.push(message));
+    for (const text of ['1', '2', '3']) await send(channel, '', 'brief', text);
+    await expect.poll(() => got, POLL_OPTIONS).toHaveLength(3);
+    await expect.poll(() => channel.checkQueue('history'), POLL_OPTIONS).toMatchObject({ messageCount: 3 });
+  },
+
   async 'a user that is read and written back keeps its password'(node) {
     await importUser(node, 'kept');
     const changed = { ...(await api(node, 'GET users/kept')), tags: ['monitoring'] };

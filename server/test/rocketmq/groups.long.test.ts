@@ -7,10 +7,12 @@ import { encodeBatch, silentLogger, systemRandom } from '@robustmq/core';
 import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Request, Status } from '../../../brokers/rocketmq/src/remoting/codes.ts';
 import { rawClient } from '../../../brokers/rocketmq/test/grpc/apache.ts';
 import { messagesIn, properties, Wire } from '../../../brokers/rocketmq/test/remoting/wire.ts';
+import { AuditLog } from '../../src/features/access/audit-log.ts';
+import { backlogsAt } from '../backlogs.ts';
 import { configIn, portOf, urlOf } from '../node-fixture.ts';
 
 const POLL = { timeout: 30_000, interval: 10 };
@@ -23,7 +25,12 @@ beforeAll(async () => {
   await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
   const logger = { ...silentLogger, warn: (fields) => warnings.push(fields), child: () => logger };
   for (const id of [1, 2]) {
-    const sets = [`node.id=${id}`, `data=./${id}`, 'brokers.rocketmq={"port":0,"remoting":{"port":0}}'];
+    const sets = [
+      `node.id=${id}`,
+      `data=./${id}`,
+      `access.auditFile=${join(folder, `audit-${id}`)}`,
+      'brokers.rocketmq={"port":0,"remoting":{"port":0}}',
+    ];
     nodes.push(await startNode(await configIn(folder, sets), { logger, wrapMeta: () => meta }));
   }
 });
@@ -45,6 +52,8 @@ async function api(method, path, body) {
   const response = await fetch(`${urlOf(nodes[0])}/api/v1/${path}`, { method, headers, body: JSON.stringify(body) });
   expect(response.ok, await response.text()).toBe(true);
 }
+
+const backlog = (kind, name) => expect.poll(() => backlogsAt(urlOf(nodes[0])).queue(kind, name), POLL);
 
 /** A topic with two queues and a group of the same name. Remoting uses one node, and gRPC the other. */
 async function setUp(name) {
@@ -154,19 +163,110 @@ test("a gRPC consumer gets its group's retry policy, and is listed while it is c
   await expect.poll(async () => (await listed()).code, POLL).toBe(Status.CONSUMER_NOT_ONLINE);
 });
 
-test('settings that would have no effect are refused', async () => {
-  const { ask } = await setUp('refused');
-  const lists = [[], [43_200_001], Array(257).fill(1)].map((next) => ({ customizedRetryPolicy: { next } }));
-  const policies = [...lists, { type: 'OTHER' }, 5].map((groupRetryPolicy) => ({ groupRetryPolicy }));
-  for (const config of [...policies, { retryQueueNums: 0 }, { notifyConsumerIdsChangedEnable: false }]) {
-    const { remark } = await ask('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { groupName: 'refused', ...config });
-    expect(remark).toContain('must');
+test.each([
+  ...[[], [43_200_001], Array(257).fill(1)].map((next) => ['groupRetryPolicy', { customizedRetryPolicy: { next } }]),
+  ['groupRetryPolicy', { type: 'OTHER' }],
+  ['retryQueueNums', 0],
+  ['notifyConsumerIdsChangedEnable', false],
+  ['consumeBroadcastEnable', false],
+])(
+  'a value of %s that cannot be applied causes a warning, and the other settings apply (%#)',
+  async (setting, value) => {
+    const [wire, group] = [connect(), `ignored${warnings.length}`];
+    await wire.json(
+      Request.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
+      {},
+      { groupName: group, retryMaxTimes: 3, [setting]: value },
+    );
+    expect(warnings.filter(({ name }) => name === group)).toMatchObject([{ setting }]);
+    expect(await wire.json(Request.GET_SUBSCRIPTIONGROUP_CONFIG, { group })).toMatchObject({
+      retryMaxTimes: 3,
+      retryQueueNums: 1,
+      notifyConsumerIdsChangedEnable: true,
+      consumeBroadcastEnable: true,
+      groupRetryPolicy: { type: 'CUSTOMIZED' },
+    });
+  },
+);
+
+test('retryQueueNums adds queues, and topic settings that cannot be applied cause a warning', async () => {
+  const { ask } = await setUp('tuned');
+  const shown = async (request, fields) => JSON.parse((await ask(request, fields)).body);
+  await ask('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { groupName: 'tuned', retryQueueNums: 3 });
+  expect(await shown('GET_SUBSCRIPTIONGROUP_CONFIG')).toMatchObject({ retryQueueNums: 3 });
+  expect(await shown('GET_TOPIC_CONFIG', { topic: '%RETRY%tuned' })).toMatchObject({ readQueueNums: 3 });
+  const fields = { readQueueNums: 2, writeQueueNums: 1, attributes: '+message.type=FIFO,+cleanup.policy=COMPACTION' };
+  expect((await ask('UPDATE_AND_CREATE_TOPIC', fields)).code).toBe(Status.SUCCESS);
+  expect(await shown('GET_TOPIC_CONFIG')).toMatchObject({ writeQueueNums: 2 });
+  expect(warnings.filter(({ name }) => name === 'tuned')).toMatchObject([
+    { setting: 'attributes' },
+    { setting: 'writeQueueNums' },
+  ]);
+});
+
+test('a change is confirmed only when its audit line is durable', async () => {
+  const { ask } = await setUp('audited');
+  const [other, events] = [connect(), []];
+  const synced = vi.spyOn(AuditLog.prototype, 'synced').mockImplementation(async () => {
+    // a response that did not wait would arrive during these round trips
+    for (let trips = 0; trips < 3; trips++) await other.json(Request.GET_BROKER_CLUSTER_INFO);
+    events.push('synced');
+  });
+  onTestFinished(() => synced.mockRestore());
+  for (const request of [
+    'UPDATE_AND_CREATE_TOPIC',
+    'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP',
+    'INVOKE_BROKER_TO_RESET_OFFSET',
+    'DELETE_SUBSCRIPTIONGROUP',
+    'DELETE_TOPIC_IN_BROKER',
+    'UPDATE_AND_CREATE_TOPIC',
+  ]) {
+    await ask(request, { readQueueNums: 3, writeQueueNums: 3 }, { groupName: 'audited' });
+    expect(events.splice(0), request).toEqual(['synced']);
   }
-  const update = async (fields) =>
-    (await ask('UPDATE_AND_CREATE_TOPIC', { readQueueNums: 2, writeQueueNums: 2, ...fields })).code;
-  expect(await update({ attributes: '+message.type=FIFO' })).toBe(Status.SUCCESS);
-  expect(await update({ attributes: '+cleanup.policy=COMPACTION' })).toBe(Status.SYSTEM_ERROR);
-  expect(await update({ writeQueueNums: 1 })).toBe(Status.SYSTEM_ERROR);
+});
+
+test('a group that has moved to gRPC leaves no backlog behind, and its poller is a consumer', async () => {
+  const { ask, send, consume } = await setUp('moved');
+  await send('a', 'b', 'c');
+  await ask('UPDATE_CONSUMER_OFFSET', { commitOffset: 1 });
+  await backlog('rocketmq-pull', 'moved').toMatchObject({ ready: 2 });
+  expect([await consume(), await consume()]).toEqual([['b', 'c'], []]);
+  await backlog('rocketmq-pull', 'moved').toMatchObject({ ready: 0 });
+  await backlog('rocketmq', 'moved').toMatchObject({ ready: 0, consumers: 1 });
+  expect(await backlogsAt(urlOf(nodes[0])).peek('rocketmq-pull', 'moved')).toEqual([]);
+});
+
+test('a push consumer on any node has a backlog before its first commit, unless it is a broadcast', async () => {
+  const { ask, send, offset } = await setUp('unread');
+  await send('a', 'b');
+  await offset();
+  const listed = { ready: 2, consumers: 1 };
+  for (const [node, messageModel, row] of [
+    [0, 'CLUSTERING', listed],
+    [0, 'BROADCASTING', { code: 'QUEUE_UNKNOWN' }],
+    [1, 'CLUSTERING', listed],
+  ]) {
+    const wire = connect(node);
+    const consumerDataSet = [{ groupName: 'unread', messageModel, subscriptionDataSet: [{ topic: 'unread' }] }];
+    await ask('HEART_BEAT', {}, { clientID: 'c', consumerDataSet }, wire);
+    await backlog('rocketmq-pull', 'unread').toMatchObject(row);
+    await ask('UNREGISTER_CLIENT', {}, '', wire);
+  }
+});
+
+test('statsAll counts the messages of all nodes and both protocols', async () => {
+  const { ask, send, pull, consume } = await setUp('rates');
+  await send('a', 'b');
+  await ask('SEND_MESSAGE', {}, 'c', connect(1));
+  await pull();
+  await consume();
+  const stats = async (statsName, statsKey) =>
+    JSON.parse((await ask('VIEW_BROKER_STATS_DATA', { statsName, statsKey })).body);
+  expect(await stats('TOPIC_PUT_NUMS', 'rates')).toMatchObject({ statsMinute: { tps: 0.05 }, statsDay: { sum: 3 } });
+  expect(await stats('GROUP_GET_NUMS', 'rates@rates')).toMatchObject({ statsDay: { sum: 6 } });
+  const { table } = JSON.parse((await ask('GET_BROKER_RUNTIME_INFO')).body);
+  for (const rates of [table.putTps, table.getTransferredTps]) expect(Number.parseFloat(rates)).toBeGreaterThan(0);
 });
 
 test('a message that a consumer resends gets its last retry, unless the consumer is orderly', async () => {
@@ -188,7 +288,7 @@ test('a client with a namespace causes one warning', async () => {
   expect(warnings.filter((fields) => fields.namespace !== undefined)).toMatchObject([{ namespace: 'east' }]);
 });
 
-test('a retry waits for a reader with permission on its original topic', async () => {
+test('a retry that its reader may not see holds back no others, and comes again', async () => {
   const { ask, send, pull } = await setUp('secret');
   const topic = '%RETRY%secret';
   const allow = (resource) =>
@@ -201,8 +301,12 @@ test('a retry waits for a reader with permission on its original topic', async (
   const [{ locator: offset }] = await pull({ topic, queueOffset: 1 });
   const eve = connect(0, 'eve');
   const status = async (request, fields) => (await ask(request, { topic, offset, ...fields }, '', eve)).code;
-  expect(await pull({ topic }, eve)).toMatchObject([{ body: 'open' }]);
-  expect(await pull({ topic, queueOffset: 1 }, eve)).toBe(Status.NO_PERMISSION);
+  const { queueOffset: last } = (await ask('SEND_MESSAGE', { topic }, 'behind')).fields;
+  for (let pulls = 0; pulls < 3; pulls++)
+    expect(await pull({ topic, maxMsgNums: 3 }, eve)).toMatchObject([{ body: 'open' }, { body: 'behind' }]);
+  expect(await status('VIEW_BROKER_STATS_DATA', { statsName: 'TOPIC_PUT_NUMS', statsKey: 'secret' })).toBe(
+    Status.NO_PERMISSION,
+  );
   expect(await status('VIEW_MESSAGE_BY_ID')).toBe(Status.NO_PERMISSION);
   expect(await status('CONSUMER_SEND_MSG_BACK', { originTopic: topic, delayLevel: -1 })).toBe(Status.NO_PERMISSION);
   expect(await status('QUERY_MESSAGE', { key: 'k', maxNum: 1 })).toBe(Status.QUERY_NOT_FOUND);
@@ -216,7 +320,7 @@ test('a retry waits for a reader with permission on its original topic', async (
   };
   expect((await grpc.receive(poll)).code).toBe('FORBIDDEN');
   await allow('topic');
-  expect(await pull({ topic, queueOffset: 1 }, eve)).toMatchObject([{ body: 'salary' }]);
+  expect(await pull({ topic, queueOffset: Number(last) + 1 }, eve)).toMatchObject([{ body: 'salary' }]);
 });
 
 test("another user who copies a request's address gets no reply, on any node", async () => {

@@ -176,6 +176,15 @@ class Player implements Scene {
         ? await this.#readAsNewGroup(at, this.topic, (all) => `${all.at(-1)?.body}` === `M${at}`, filter)
         : await this.remoting.pull('TOOLS_CONSUMER', this.topic, 0, filter);
     for (const { body } of messages) this.note('matches', `${body}`);
+    if (via === 'remoting') await this.#filteredLag(`${this.#broker.prefix}filtered${at}`);
+  }
+
+  /** Both brokers count the messages that a group's filter will skip. */
+  async #filteredLag(groupName: string): Promise<void> {
+    const subscriptionDataSet = [{ topic: this.topic, subString: 'none', tagsSet: ['none'], expressionType: 'TAG' }];
+    const consumer = { groupName, consumeType: 'CONSUME_PASSIVELY', messageModel: 'CLUSTERING', subscriptionDataSet };
+    await this.remoting.ask('HEART_BEAT', {}, { clientID: groupName, consumerDataSet: [consumer] });
+    this.note('lag with a filter', await this.remoting.lag(groupName, this.topic));
   }
 
   async #readAsNewGroup(at: number, topic: string, isComplete: (messages) => boolean, filter = FILTERS.all) {

@@ -1,9 +1,10 @@
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { homedir, tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { freePort } from '../free-port.ts';
 
 export interface RabbitMq {
@@ -14,6 +15,8 @@ export interface RabbitMq {
   /** The MQTT plug-in's port, if enabled. */
   readonly mqttPort: number;
   readonly pid: number;
+  /** Stops the broker and starts it with the same data, in the same process. */
+  restart(): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -82,8 +85,14 @@ export async function startRabbitMq(options: RabbitMqOptions = {}): Promise<Rabb
     await ended;
     await rm(directory, { recursive: true, maxRetries: 3 });
   };
+  const restart = async (): Promise<void> => {
+    await promisify(execFile)(join(dirname(server), 'rabbitmqctl'), ['eval', 'rabbit:stop(), rabbit:start().'], {
+      env,
+    });
+  };
   for (const end = performance.now() + START_MS; broker.exitCode === null && performance.now() < end; await sleep(50))
-    if (/completed with \d+ plugins/.test(log)) return { port, managementPort, mqttPort, pid: broker.pid ?? -1, stop };
+    if (/completed with \d+ plugins/.test(log))
+      return { port, managementPort, mqttPort, pid: broker.pid ?? -1, restart, stop };
   await stop();
   throw new Error(`RabbitMQ did not start:\n${log}`);
 }

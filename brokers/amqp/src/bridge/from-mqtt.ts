@@ -90,7 +90,7 @@ export class FromMqtt implements AmqpSender {
     this.#publishing ??= new Publishing(this.#client);
     const enqueue = await this.#publishing.prepare(message, { queues, delay });
     const { records, others } = inTransaction
-      ? recordsFor(client.ctx.storage, message, { queues, delay })
+      ? await recordsFor(client, message, { queues, delay })
       : { records: [], others: queues };
     if (others.length === 0) return { records, denial };
     const copy: BridgeCopy = {

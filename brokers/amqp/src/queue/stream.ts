@@ -1,7 +1,14 @@
 /** `x-queue-type: stream`: each consumer reads the log independently on its own node, and reading removes nothing. */
 import { recordOf } from '@robustmq/broker-common';
-import { newQueueCounters, type QueueCounters } from '@robustmq/broker-common/internal';
-import { lagFrom, Pace, type Shard, type StoredRecord, sleep, type Topic } from '@robustmq/core';
+import {
+  countHidden,
+  findHidden,
+  type HiddenOffsets,
+  newQueueCounters,
+  type QueueCounters,
+} from '@robustmq/broker-common/internal';
+import { lagFrom, Pace, type Shard, type ShardOffsets, type StoredRecord, sleep, type Topic } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
@@ -19,6 +26,8 @@ const READ_BYTES = 256 * 1024;
 const MAX_READ_BYTES = 8 * 1024 * 1024;
 const WAIT_MS = 30_000;
 const RETRY_MS = 250;
+/** How long a count waits for the search for transaction markers. */
+const SCAN_WAIT_MS = 250;
 
 export class Stream implements QueueServer {
   readonly shard: Shard;
@@ -28,6 +37,8 @@ export class Stream implements QueueServer {
   readonly #spec: QueueSpec;
   readonly #writer: LogWriter;
   readonly #readers = new Set<Subscription>();
+  #hidden: HiddenOffsets | undefined;
+  #scanning: Promise<void> | undefined;
 
   constructor(shared: QueueServices, spec: QueueSpec, topic: Topic, writer: LogWriter) {
     this.#shared = shared;
@@ -43,7 +54,10 @@ export class Stream implements QueueServer {
 
   async counts(): Promise<QueueCounts> {
     const offsets = await this.shard.offsets();
-    const messages = lagFrom(0, { ...offsets, committed: offsets.lastStable });
+    this.#scanning ??= this.#scan(offsets);
+    await settlesWithin(this.#shared.clock, SCAN_WAIT_MS, this.#scanning);
+    const stable = { ...offsets, committed: offsets.lastStable };
+    const messages = lagFrom(0, stable) - countHidden(this.#hidden, 0, stable);
     const totals = { ...this.counters, published: offsets.lastStable };
     return { messages, unacknowledged: 0, consumers: this.consumers, totals };
   }
@@ -87,6 +101,11 @@ export class Stream implements QueueServer {
 
   async stop(): Promise<void> {
     for (const reader of this.#readers) await reader.cancel();
+  }
+
+  async #scan(offsets: ShardOffsets): Promise<void> {
+    this.#hidden = await findHidden(this.shard, 0, offsets, this.#hidden).catch(() => this.#hidden);
+    this.#scanning = undefined;
   }
 
   get #where(): string {

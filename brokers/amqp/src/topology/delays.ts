@@ -1,3 +1,4 @@
+import type { Publish } from '@robustmq/broker-common';
 import { type AmqpAuthor, AmqpPermissions } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
@@ -81,11 +82,14 @@ export class Delays {
         counts: (options) => known.queue.counts(options),
         enqueue: (message, sink, token) => this.enqueue(known, message, delayMs, undefined, sink, token),
       },
-      delayed: async (message) => {
-        const [later, delayed] = this.#toDelayed(known, message, delayMs);
-        return await later.prepare(delayed);
-      },
+      delayed: (message) => this.prepare(known, message, delayMs),
     };
+  }
+
+  /** The record that schedules a message for a topic-backed queue, for a caller that stores it in a transaction. */
+  async prepare(known: KnownQueue, message: Message, delayMs: number, sender?: Principal): Promise<Publish> {
+    const [later, delayed] = this.#toDelayed(known, message, delayMs, sender && this.#authorOf(known, message, sender));
+    return await later.prepare(delayed);
   }
 
   close(): void {
@@ -104,18 +108,23 @@ export class Delays {
   }
 
   async #schedule(known: KnownQueue, message: Message, delayMs: number, author: Principal | undefined): Promise<void> {
-    const [later, delayed] = this.#toDelayed(known, message, delayMs);
-    const queue = known.identity.separateTopic !== undefined && { queue: known.resource.name };
-    await later.schedule([{ ...delayed, ...(author && { author: { ...author, ...queue } }) }]);
+    const [later, delayed] = this.#toDelayed(known, message, delayMs, author);
+    await later.schedule([delayed]);
   }
 
-  #toDelayed({ topicName, queue }: KnownQueue, message: Message, delayMs: number): [DelayedDelivery, DelayedMessage] {
+  #toDelayed(
+    { topicName, queue, identity, resource }: KnownQueue,
+    message: Message,
+    delayMs: number,
+    author: Principal | undefined,
+  ): [DelayedDelivery, DelayedMessage] {
     const { later, storage } = this.#ctx;
     const topic = storage.topic(topicName);
     const stored = queue.recordOf?.(message, delayMs);
     if (later === undefined || topic === undefined || stored === undefined)
       throw new Error('delayed delivery is unavailable for this queue');
-    return [later, { topic, ...stored, when: { delayMs } }];
+    const named = identity.separateTopic !== undefined && { queue: resource.name };
+    return [later, { topic, ...stored, when: { delayMs }, ...(author && { author: { ...author, ...named } }) }];
   }
 
   #hold(id: string, message: Message, delayMs: number, sender: Principal | undefined): boolean {

@@ -249,9 +249,9 @@ export class LocalClient extends Connection {
     this.#feed.onSkipped(this.subscriber.inbox, listener);
   }
 
-  /** Reports the client events that do not fit in memory, or that still wait when this connection ends. */
-  onEventDropped(listener: (name: string) => void): void {
-    this.subscriber.onEventDropped = listener;
+  /** Reports the client events and messages of QoS 0 that cannot wait for the link. */
+  onDropped(listener: (name: string) => void): void {
+    this.subscriber.onDropped = listener;
   }
 
   override send(packet: Outgoing): void {
@@ -319,7 +319,7 @@ export class LocalClient extends Connection {
   }
 
   override close(end: SessionEnd): void {
-    this.subscriber.dropEvents();
+    if (!this.hasEnded) this.subscriber.dropUnsent();
     super.close(end);
     this.#stream.destroy();
     this.#resent.notifyAll();

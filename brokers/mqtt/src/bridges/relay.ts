@@ -243,6 +243,7 @@ export class Relay {
     this.#isSending = false;
     this.#timer?.cancel();
     this.#queue.close();
+    for (const { topic } of this.#window.takeQos0()) this.#options.counters.drop('out', 'link_down', topic);
     if (!isByPeer) return;
     const now = this.#options.clock.monotonic();
     // mosquitto 2.0.11 closes the connection after it has refused a message

@@ -194,7 +194,7 @@ export class RunningBridge {
       return this.#refusals.needsAck(() => this.#rules.out.rename(topic) ?? '', this.#options.ctx.clock.monotonic());
     });
     local.onSkipped((shard, from, to) => this.#backlog.countSkipped(shard, from, to));
-    local.onEventDropped((name) => this.#options.counters.drop('out', 'link_down', name));
+    local.onDropped((name) => this.#options.counters.drop('out', 'link_down', name));
     void local.ended.then((why) => this.#local === local && this.#remote?.close(why));
     await local.resume(this.#options.localClientId, this.#rules.out.filters);
     if (!local.isResumed) this.#refusals.clear();

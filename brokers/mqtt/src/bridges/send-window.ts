@@ -54,6 +54,13 @@ export class SendWindow {
     else this.#waiting.push(packet);
   }
 
+  /** Removes the waiting messages of QoS 0. */
+  takeQos0(): Publish[] {
+    const taken = this.#waiting.filter(({ qos }) => qos === 0);
+    this.#waiting = this.#waiting.filter(({ qos }) => qos > 0);
+    return taken;
+  }
+
   addFirst(packets: readonly Publish[]): void {
     this.#waiting.unshift(...packets);
   }

@@ -101,7 +101,9 @@ export interface WillCommand {
   readonly id: string;
   /** If undefined, the row is only deleted. */
   readonly message: Publish | undefined;
-  /** Receives the error if the will was not stored. After a retryable one, the row remains. */
+  /** For AMQP queues. */
+  readonly copies?: readonly Publish[] | undefined;
+  /** Receives the error if the will was not stored. After a retryable one, or with copies, the row remains. */
   readonly to: Reply<RobustError | undefined>;
 }
 

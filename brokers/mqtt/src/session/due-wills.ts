@@ -53,10 +53,14 @@ export function* dueWills(sessions: Sessions): Iterable<DueWill> {
   }
 }
 
-export function publishWill(sessions: Sessions, { id, message, to }: WillCommand, context: StepContext): void {
+export function publishWill(
+  sessions: Sessions,
+  { id, message, copies = [], to }: WillCommand,
+  context: StepContext,
+): void {
   const settle = (step: StepContext, error?: RobustError): StepContext => {
     sessions.publishingWills.delete(id);
-    if (error?.retryable !== true) step.records.push(sessionRecord(id, null));
+    if (error === undefined || (!error.retryable && copies.length === 0)) step.records.push(sessionRecord(id, null));
     step.answer(to, error);
     return step;
   };
@@ -66,7 +70,7 @@ export function publishWill(sessions: Sessions, { id, message, to }: WillCommand
   else {
     sessions.publishingWills.add(id);
     context.publish = {
-      messages: [message],
+      messages: [message, ...copies],
       published: () => settle(new StepContext()),
       refused: (error) => settle(new StepContext(), error),
     };

@@ -139,8 +139,12 @@ export class Outbox {
     return found;
   }
 
+  queuedMessages(): Outbound[] {
+    return this.#queue.slice(this.#head).map(({ outbound }) => outbound);
+  }
+
   queuedNames(): string[] {
-    return this.#queue.slice(this.#head).map(({ outbound }) => outbound.message.topic);
+    return this.queuedMessages().map(({ message }) => message.topic);
   }
 
   inFlight(): Iterable<InFlight> {

@@ -1,11 +1,4 @@
-import {
-  type Answer,
-  type Coordinator,
-  deliverAnswer,
-  type Message,
-  type Publish,
-  type Reply,
-} from '@robustmq/broker-common';
+import { type Answer, type Coordinator, deliverAnswer, type Message, type Reply } from '@robustmq/broker-common';
 import { CoordinatorHost, FirstKeys, retryUntil } from '@robustmq/broker-common/internal';
 import {
   type Clock,
@@ -25,7 +18,7 @@ import {
   type Timer,
 } from '@robustmq/core';
 import { Backoff, type SessionDetails } from '@robustmq/core/internal';
-import type { Sender } from '../publishing.ts';
+import type { PreparedWill, Sender } from '../publishing.ts';
 import { Cleanups } from './cleanups.ts';
 import type { ConnectAnswer, DueWill, EndedSession, LiveGatewaysCommand, SessionCommand } from './commands.ts';
 import { formatConnectionId, gatewayOf, newGatewayId } from './connection-id.ts';
@@ -62,7 +55,7 @@ export interface SessionHostOptions {
   readonly wills: {
     mayPublish(author: Principal, name: string): boolean;
     /** `undefined` if there is nothing to store. @throws if the will is refused */
-    prepare(will: Message, sender: Sender): Promise<Publish | undefined>;
+    prepare(will: Message, sender: Sender, inTransaction: boolean): Promise<PreparedWill | undefined>;
   };
   /** Resolves when the group no longer waits for the client. Never rejects. */
   forgetMember(group: string, filter: string, client: string): Promise<void> | void;
@@ -367,9 +360,14 @@ export class SessionHost {
     const { clock, logger } = this.#options;
     const { client } = due;
     const backoff = new Backoff(WILL_RETRY_MS, MAX_WILL_RETRY_MS);
-    const attempt = async (): Promise<RobustError | undefined> => {
-      const prepared = await this.#prepareWill(due);
-      return prepared instanceof RobustError ? prepared : this.#runWill(due, prepared);
+    const attempt = async (inTransaction = true): Promise<RobustError | undefined> => {
+      const prepared = await this.#prepareWill(due, inTransaction);
+      if (prepared instanceof RobustError) return prepared;
+      const refusal = await this.#runWill(due, prepared);
+      if (refusal === undefined) await prepared?.finish?.();
+      // an AMQP queue that refuses its copy must not keep the will from the other receivers
+      else if (prepared?.copies?.length && (!refusal.retryable || refusal.code === 'QUEUE_FULL')) return attempt(false);
+      return refusal;
     };
     try {
       let refusal = await attempt();
@@ -390,12 +388,13 @@ export class SessionHost {
   }
 
   /** @returns the error if the will's topic has refused it */
-  async #runWill({ id, client }: DueWill, message: Publish | undefined): Promise<RobustError | undefined> {
+  async #runWill({ id, client }: DueWill, will: PreparedWill | undefined): Promise<RobustError | undefined> {
+    const { publish: message, copies } = will ?? {};
     const coordinator = await this.#host.open();
     return new Promise((answered, failed) => {
       const run = async (): Promise<void> => {
         try {
-          coordinator.run(client, { type: 'will', id, message, to: { answered, failed } });
+          coordinator.run(client, { type: 'will', id, message, copies, to: { answered, failed } });
         } catch (error) {
           if (isStorageError(error, 'BACKPRESSURE')) throw error;
           failed(error);
@@ -406,7 +405,10 @@ export class SessionHost {
   }
 
   /** @returns the message to append, a retryable error, or `undefined` if there is nothing to store */
-  async #prepareWill({ client, will }: DueWill): Promise<Publish | RobustError | undefined> {
+  async #prepareWill(
+    { client, will }: DueWill,
+    inTransaction: boolean,
+  ): Promise<PreparedWill | RobustError | undefined> {
     const { wills, logger, clock } = this.#options;
     if (will.author !== undefined && !wills.mayPublish(will.author, will.topic)) {
       logger.info({ client, user: will.author.name }, 'dropped a will that its user may no longer publish');
@@ -414,7 +416,7 @@ export class SessionHost {
     }
     try {
       const note = will.isNoLocal && client;
-      return await wills.prepare(willMessage(willOf(will), clock), { principal: will.author, note });
+      return await wills.prepare(willMessage(willOf(will), clock), { principal: will.author, note }, inTransaction);
     } catch (err) {
       if (this.#isClosed) throw err;
       if (err instanceof RobustError && err.retryable) return err;

@@ -27,8 +27,8 @@ const MAX_TICK_BYTES = 256 * 1024;
 export function sessionMachine(callbacks: SessionCallbacks): Machine<Sessions, SessionCommand, Answer> {
   return {
     targetsOf(command) {
-      if (command.type === 'receive') return [command.message, ...(command.copies ?? [])].map(({ shard }) => shard);
-      return 'message' in command && command.message !== undefined ? [command.message.shard] : [];
+      if (!('message' in command) || command.message === undefined) return [];
+      return [command.message, ...(command.copies ?? [])].map(({ shard }) => shard);
     },
     create: () => new Sessions(),
     apply: (sessions, record) => sessions.apply(record),

@@ -226,6 +226,10 @@ export class Session implements DeliverySink, OutboxPort {
     this.#outbox?.take(delivery);
   }
 
+  queuedMessages(): Outbound[] {
+    return this.#outbox?.queuedMessages() ?? [];
+  }
+
   writable(yes: boolean): void {
     if (this.#outbox === undefined) return;
     this.#outbox.writable = yes;

@@ -336,6 +336,7 @@ test('an expired message is not sent, and one of the largest size is held whole'
   await site.until({ held: 1 });
   site.permit();
   await expect.poll(() => site.hub.accepted.map(({ length }) => length)).toEqual([large.length]);
+  expect(site.metric('robust_messages_expired_total')).toBe(1);
 });
 
 test('messages that cannot be stored are retried from the session, in order', async () => {

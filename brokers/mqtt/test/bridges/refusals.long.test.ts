@@ -1,5 +1,5 @@
 import { recordsAt } from '@robustmq/broker-common';
-import { StorageError, systemClock } from '@robustmq/core';
+import { RobustError, StorageError, systemClock } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, test, vi } from 'vitest';
 import { mirrorOn } from '../../../../core/test/mirror/source-log.ts';
@@ -111,6 +111,29 @@ test('a refused message stays in the log until its dead letter is stored', async
   await expect.poll(info).toMatchObject({ isStalled: false, lag: 0, dropped: 1 });
   expect(await letters()).toEqual(['bad']);
   expect(storage.topic(DEAD).settings.retention).toEqual((await storage.createTopic('plain')).settings.retention);
+});
+
+test('a refused message is counted if the limit on shards prevents its dead letter', async () => {
+  const { storage, hub, client, info, letters } = await open(refusing(0x90), { mqttOnly: true }, 'both');
+  await storage.ensureTopic('orders');
+  await client.publish('yes', 'fine');
+  const cause = new RobustError('TOO_MANY_SHARDS', 'storage.maxShards is reached');
+  vi.spyOn(storage, 'createTopic').mockRejectedValue(new StorageError('TOPIC_INVALID', 'too many shards', { cause }));
+  await client.publish('no', 'bad');
+  hub.send({ cmd: 'publish', topic: 'orders', payload: 'excluded', qos: 1, messageId: 1 });
+  await expect.poll(() => hub.received('puback')).toHaveLength(1);
+  await expect.poll(info).toMatchObject({ lag: 0, dropped: 2 });
+  expect(await letters()).toEqual([]);
+});
+
+test('refused messages of QoS 0 are counted while too many dead letters are being written', async () => {
+  const { storage, hub, info, letters } = await open({}, { mqttOnly: true }, 'in');
+  await storage.ensureTopic('orders');
+  const create = vi.spyOn(storage, 'createTopic').mockRejectedValue(new StorageError('DISK_FULL', 'the disk is full'));
+  for (const _ of numbered(40)) hub.send({ cmd: 'publish', topic: 'orders', payload: Buffer.alloc(1 << 19), qos: 0 });
+  await expect.poll(info).toMatchObject({ dropped: 40 });
+  create.mockRestore();
+  await expect.poll(async () => (await letters()).length).toBe(32);
 });
 
 test('an incoming name whose queue stays full holds the others back for a minute only', async () => {

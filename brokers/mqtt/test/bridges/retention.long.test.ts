@@ -214,5 +214,27 @@ test('client events that wait for the link are counted when the session that hol
   for (let clients = 0; clients < 4; clients++) await openClient(node.port, 's/a');
   await node.broker.close();
   // the last of the series, which is that of outgoing messages and `link_down`
-  expect(node.metric('robust_mqtt_bridge_dropped_total')).toBeGreaterThan(2);
+  expect(node.metric('robust_mqtt_bridge_dropped_total')).toBeGreaterThan(3);
+});
+
+test('messages of QoS 0 that an outage loses are counted once, in memory and in the log', async () => {
+  const { hub, link, start } = await openSite();
+  link.cut();
+  const first = await start();
+  for (const qos of [1, 0, 1, 0, 0, 0, 1]) await first.client.publish('s/a', Array(3).fill(`${qos}`), qos);
+  await first.broker.close();
+  link.restore();
+  const second = await start();
+  await expect.poll(() => hub.accepted).toEqual(Array(9).fill('1'));
+  await second.until({ dropped: 12, lag: 0 });
+  expect(first.metric('robust_mqtt_bridge_dropped_total')).toBe(0);
+  await second.broker.close();
+  link.cut();
+  const third = await start();
+  const subscriber = await openClient(third.port, 's/a');
+  await third.client.publish('s/a', numbered(3), 0);
+  await expect.poll(() => subscriber.got).toHaveLength(3);
+  await third.broker.close();
+  link.restore();
+  await (await start()).until({ dropped: 3 - third.metric('robust_mqtt_bridge_dropped_total'), lag: 0 });
 });

@@ -113,9 +113,10 @@ export class Callers {
     return wouldAllow(this.#ctx.authorizer, principal, operation, resource);
   }
 
-  /** Writes the audit line of a change that has been made. */
-  changed({ principal }: Caller, operation: Operation, resource: Resource, about: string): void {
+  /** Writes the audit line of a change that has been made, and waits until it is durable. */
+  async changed({ principal }: Caller, operation: Operation, resource: Resource, about: string): Promise<void> {
     this.#ctx.authorizer.changed?.(principal, operation, resource, about);
+    await this.#ctx.authorizer.auditSynced?.();
   }
 
   /** Charges usage to the caller's quota and delays the response if the quota is exceeded. */

@@ -7,6 +7,7 @@ import type { KeyIndex } from './key-index.ts';
 import type { OtherNodes } from './other-nodes.ts';
 import type { StateCall } from './state/commands.ts';
 import type { Topics } from './topics.ts';
+import type { Traffic } from './traffic.ts';
 
 /** The dependencies that the model's components share. */
 export interface ModelDependencies {
@@ -17,6 +18,7 @@ export interface ModelDependencies {
   readonly keys: KeyIndex;
   readonly queues: Queues;
   readonly others: OtherNodes;
+  readonly traffic: Traffic;
   readonly ask: StateCall;
   readonly received: Counter;
   readonly sent: Counter;

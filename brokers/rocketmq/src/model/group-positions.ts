@@ -62,6 +62,12 @@ export class GroupPositions {
     return new Map(offsets.map(({ shard, offset }) => [shard, offset]));
   }
 
+  /** The offsets below which gRPC consumers have finished everything, by `placeKey`. */
+  async floors(group: string): Promise<ReadonlyMap<string, number>> {
+    const positions = receivedIn(await this.#parts.queues.describe(group), undefined);
+    return new Map(positions.map((position) => [placeKey(position), position.floor]));
+  }
+
   async commit(caller: Caller, group: string, queue: Queue, offset: number): Promise<void> {
     const shard = this.#requireShard(caller, group, queue, offset);
     // remoting consumers must be able to commit while the state of queues is unavailable
@@ -88,7 +94,7 @@ export class GroupPositions {
       MAX_CONCURRENT_RESETS,
     );
     const about = `resetOffset ${offsets.map(([{ topic, queue }, offset]) => `${topic}/${queue}=${offset}`).join(' ')}`;
-    callers.changed(caller, 'alter', { type: 'group', name: group }, about);
+    await callers.changed(caller, 'alter', { type: 'group', name: group }, about);
   }
 
   #requireShard(caller: Caller, group: string, queue: Queue, offset: number): Shard {

@@ -42,7 +42,7 @@ export class Groups {
       ...(retryPolicy !== undefined && { retryPolicy }),
     };
     const settings = settingsIn(await this.#withRetries(() => this.#parts.queues.alter(group, changes)));
-    this.#parts.callers.changed(
+    await this.#parts.callers.changed(
       caller,
       'alter-configs',
       { type: 'group', name: group },
@@ -62,7 +62,7 @@ export class Groups {
       if (!(error instanceof RobustError && error.code === 'QUEUE_UNKNOWN')) throw error;
     });
     for (let isDone = keepsPositions || !this.#hasStateTopic; !isDone; ) isDone = await ask(group, 'forget', { group });
-    callers.changed(caller, 'delete', { type: 'group', name: group }, 'deleteSubGroup');
+    await callers.changed(caller, 'delete', { type: 'group', name: group }, 'deleteSubGroup');
   }
 
   async list(caller: Caller): Promise<readonly string[]> {

@@ -4,6 +4,7 @@
  */
 import { RocketError } from '../errors.ts';
 import type { ModelDependencies } from './dependencies.ts';
+import { toTopicName } from './names.ts';
 import type { NodeService } from './other-nodes.ts';
 import type { Caller, Member, Membership } from './port.ts';
 
@@ -12,15 +13,19 @@ const MAX_MEMBERS = 2000;
 const MAX_METADATA_LENGTH = 65_536;
 
 interface LocalMember {
+  readonly caller: Caller;
   readonly member: Member;
   readonly changed: () => void;
 }
+
+type Subscribed = readonly [group: string, topicIds: readonly string[]];
 
 export class Members {
   readonly #parts: ModelDependencies;
   readonly #byGroup = new Map<string, Set<LocalMember>>();
   readonly #members: NodeService<{ readonly group: string }, readonly Member[]>;
   readonly #groups: NodeService<object, readonly string[]>;
+  readonly #subscribed: NodeService<object, readonly Subscribed[]>;
   readonly #changed: NodeService<{ readonly group: string }, null>;
 
   /** `prefix` starts the names of the services between nodes. */
@@ -29,6 +34,7 @@ export class Members {
     const { others } = parts;
     this.#members = others.serve(`${prefix}members`, ({ group }) => this.#localMembers(group));
     this.#groups = others.serve(`${prefix}groups`, () => [...this.#byGroup.keys()]);
+    this.#subscribed = others.serve(`${prefix}subscribed`, () => this.#localSubscribed());
     this.#changed = others.serve(`${prefix}changed`, ({ group }) => this.#notifyLocal(group));
   }
 
@@ -41,7 +47,7 @@ export class Members {
       );
     const all = this.#byGroup.get(group) ?? new Set();
     if (all.size >= MAX_MEMBERS) throw new RocketError('BUSY', `${group} has ${MAX_MEMBERS} consumers on this node`);
-    const joined = { member, changed };
+    const joined = { caller, member, changed };
     this.#byGroup.set(group, all.add(joined));
     this.#notify(group);
     const leave = (): void => {
@@ -67,6 +73,25 @@ export class Members {
   /** The number of members on this node, by group. */
   localCounts(): Map<string, number> {
     return new Map([...this.#byGroup].map(([group, all]) => [group, all.size]));
+  }
+
+  /** The ids of the topics in which the members on all nodes will commit offsets, by group. */
+  async subscribed(): Promise<Map<string, readonly string[]>> {
+    const all = new Map<string, readonly string[]>();
+    for (const [group, ids] of [...(await gatherFromOthers(this.#subscribed, {})), ...this.#localSubscribed()])
+      if (ids.length > 0) all.set(group, [...(all.get(group) ?? []), ...ids]);
+    return all;
+  }
+
+  /** The members of a group must subscribe alike, so the first one stands for all. */
+  #localSubscribed(): Subscribed[] {
+    const { ctx, callers } = this.#parts;
+    const idsOf = ({ caller, member: { commitsIn = [] } }: LocalMember): string[] =>
+      commitsIn.flatMap((name) => {
+        const topic = ctx.storage.topic(toTopicName(name) ?? '');
+        return topic?.internal === false && callers.mayAccessTopic(caller, 'read', name) ? topic.id : [];
+      });
+    return [...this.#byGroup].map(([group, [first]]) => [group, first === undefined ? [] : idsOf(first)]);
   }
 
   #localMembers(group: string): Member[] {

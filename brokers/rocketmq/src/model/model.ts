@@ -9,6 +9,7 @@ import { type ModelDependencies, RETRY_TIMEOUT_MS } from './dependencies.ts';
 import { Filters } from './filter.ts';
 import { GroupPositions } from './group-positions.ts';
 import { Groups } from './groups.ts';
+import { HiddenRetries } from './hidden-retries.ts';
 import { KeyIndex } from './key-index.ts';
 import { Lookup } from './lookup.ts';
 import { Members } from './members.ts';
@@ -23,6 +24,7 @@ import { runCleanup } from './state/cleanup.ts';
 import { type Command, STATE_TOPIC, type StateCall } from './state/commands.ts';
 import { rocketMachine } from './state/machine.ts';
 import { Topics } from './topics.ts';
+import { Traffic } from './traffic.ts';
 import { Transactions } from './transactions.ts';
 
 export interface OpenModel extends Model {
@@ -50,6 +52,7 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
     );
   const callers = new Callers(ctx);
   const topics = new Topics(ctx, callers);
+  const others = new OtherNodes(ctx);
   const parts: ModelDependencies = {
     ctx,
     callers,
@@ -58,7 +61,8 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
     filters: new Filters(),
     keys: new KeyIndex(ctx),
     queues: Queues.acquire(ctx),
-    others: new OtherNodes(ctx),
+    others,
+    traffic: new Traffic(clock, callers, others),
     received: metrics.counter('robust_rocketmq_messages_received_total', 'Messages from clients'),
     sent: metrics.counter('robust_rocketmq_messages_sent_total', 'Messages to clients'),
   };
@@ -67,10 +71,11 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
   const receivers = new Members(parts, 'grpc.');
   const positions = new GroupPositions(parts);
   const groups = new Groups(parts, members);
-  const pulling = new PullService(parts);
+  const hidden = new HiddenRetries(clock, positions, (...retry) => sending.retryUnseen(...retry));
+  const pulling = new PullService(parts, hidden);
   const lookup = new Lookup(parts);
   const receiving = new ReceiveService(parts, positions);
-  const sending = new SendService(parts, transactions, groups, pulling);
+  const sending: SendService = new SendService(parts, transactions, groups, pulling);
   const stop = new AbortController();
   void openWhenUsed({
     storage: ctx.storage,
@@ -86,12 +91,14 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
     throw refusalOf(error, log);
   };
   return {
-    source: new PullSource(ctx, host, members),
+    source: new PullSource(ctx, host, members, positions),
     login: (...request) => callers.login(...request).catch(refuse),
     route: (...request) => topics.route(...request).catch(refuse),
     topics: (caller) => topics.list(caller),
     setTopic: (...request) => topics.set(...request).catch(refuse),
     deleteTopic: (...request) => topics.delete(...request).catch(refuse),
+    traffic: (...request) => parts.traffic.of(...request).catch(refuse),
+    totalRate: (direction) => parts.traffic.totalRate(direction),
     send: (...request) => sending.send(...request).catch(refuse),
     maySend: (...request) => callers.maySend(...request),
     admitReply: (...request) => sending.admitReply(...request).catch(refuse),

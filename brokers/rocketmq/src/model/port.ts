@@ -16,6 +16,10 @@ export interface Model {
   /** Creates the topic or adds queues to it. */
   setTopic(caller: Caller, topic: string, queues: number): Promise<Route>;
   deleteTopic(caller: Caller, topic: string): Promise<void>;
+  /** The messages sent to a topic, or delivered from it to `group`, in the last minute, hour and day. */
+  traffic(caller: Caller, topic: string, group?: string): Promise<readonly TrafficCount[]>;
+  /** Messages per second from or to all clients, over the last minute. */
+  totalRate(direction: 'in' | 'out'): Promise<number>;
 
   /**
    * Stores messages in one topic, in order. Those that are neither delayed nor half messages are written atomically as
@@ -133,6 +137,12 @@ export interface Route {
   readonly queues: number;
   readonly mayRead: boolean;
   readonly mayWrite: boolean;
+}
+
+export interface TrafficCount {
+  readonly sum: number;
+  /** Per second. */
+  readonly tps: number;
 }
 
 export interface Queue {
@@ -319,6 +329,8 @@ export interface Member {
   readonly clientId: string;
   /** Protocol-specific metadata shared with other nodes, at most 64 KiB. */
   readonly about: string;
+  /** The topics in which it will commit offsets. */
+  readonly commitsIn?: readonly string[];
 }
 
 export interface Membership {

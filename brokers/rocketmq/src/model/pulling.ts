@@ -19,6 +19,7 @@ import { instanceAt, offsetsIfOpen, registerPools, startAfterRestore } from '@ro
 import { RocketError } from '../errors.ts';
 import { responseBytesOf } from '../settings.ts';
 import { clamp, MAX_MESSAGES, MAX_WAIT_MS, type ModelDependencies } from './dependencies.ts';
+import type { HiddenRetries } from './hidden-retries.ts';
 import { retryTopicOf } from './names.ts';
 import type { Bounds, Caller, CountedBounds, PullRequest, PullResult, Queue, StoredMessage } from './port.ts';
 import { PullReadCache, ReadCursor } from './read-ahead.ts';
@@ -31,13 +32,22 @@ const READ_BYTES = 256 * 1024;
 /** A read returns whole batches, which are often far larger than `READ_BYTES`. */
 const BYTES_PER_READ = 2 * 1024 * 1024;
 
+export interface Located {
+  readonly shard: Shard;
+  readonly record: StoredRecord;
+  /** The topic's RocketMQ name. */
+  readonly name: string;
+}
+
 export class PullService {
   readonly #parts: ModelDependencies;
+  readonly #hidden: HiddenRetries;
   readonly #readCache: PullReadCache;
   /** By engine instance, so that a store that hangs delays only its own readers. */
   readonly #reads = new Map<string, Semaphore>();
 
-  constructor(parts: ModelDependencies) {
+  constructor(parts: ModelDependencies, hidden: HiddenRetries) {
+    this.#hidden = hidden;
     this.#parts = parts;
     this.#readCache = new PullReadCache(parts.ctx.clock, responseBytesOf(parts.ctx.config) / 4);
     registerPools(parts.ctx.metrics, `brokers.${parts.ctx.instance}`, { 'read-ahead': this.#readCache.memory });
@@ -71,14 +81,19 @@ export class PullService {
     // a permission may have been revoked during the wait
     callers.requireGroup(caller, 'read', request.group);
     callers.requireTopic(caller, 'read', request.topic);
-    const messages = records.map((one) => toStored(one, shard, request.topic));
-    // stop at a retry that the caller may not read, because skipping it would lose it for the whole group
-    const hiddenAt = messages.findIndex((message) => !callers.maySee(caller, message));
-    const [hidden] = hiddenAt < 0 ? [] : messages.splice(hiddenAt);
-    if (hidden !== undefined && hiddenAt === 0) callers.requireVisible(caller, hidden);
+    const messages: StoredMessage[] = [];
+    const hidden: StoredRecord[] = [];
+    for (const record of records) {
+      const message = toStored(record, shard, request.topic);
+      if (callers.maySee(caller, message)) messages.push(message);
+      else hidden.push(record);
+    }
+    if (hidden.length > 0 && request.topic === retryTopicOf(request.group))
+      await this.#hidden.pass(caller, request.group, shard, hidden);
+    this.#parts.traffic.add(messages.length, request.topic, request.group);
     sent.value += messages.length;
     await callers.throttle(caller, { bytesOut: bytes, messagesOut: messages.length });
-    return { ...bounds, status: 'found', messages, next: hidden?.offset ?? next };
+    return { ...bounds, status: messages.length > 0 ? 'found' : 'skipped', messages, next };
   }
 
   async bounds(caller: Caller, queue: Queue): Promise<CountedBounds> {
@@ -113,12 +128,7 @@ export class PullService {
   }
 
   /** @throws MESSAGE_NOT_FOUND */
-  async locate(
-    caller: Caller,
-    requestedTopic: string,
-    locator: bigint,
-    group?: string,
-  ): Promise<{ readonly shard: Shard; readonly record: StoredRecord; readonly name: string }> {
+  async locate(caller: Caller, requestedTopic: string, locator: bigint, group?: string): Promise<Located> {
     const { callers, topics } = this.#parts;
     const { isRetry, queue, offset } = parseLocator(locator);
     const name = isRetry && group !== undefined ? retryTopicOf(group) : requestedTopic;

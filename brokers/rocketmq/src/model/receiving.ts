@@ -84,6 +84,7 @@ export class ReceiveService {
       }),
     );
     sent.value += deliveries.length;
+    this.#parts.traffic.add(deliveries.length, request.topic, group);
     await callers.throttle(caller, { bytesOut, messagesOut: deliveries.length });
     return deliveries;
   }

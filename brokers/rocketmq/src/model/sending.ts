@@ -16,7 +16,7 @@ import type { Groups } from './groups.ts';
 import { mapPaced } from './map-paced.ts';
 import { deadLetterTopicOf, groupOfRetryTopic, retryTopicOf } from './names.ts';
 import type { Caller, OutgoingMessage, SendBackRequest, SendResult } from './port.ts';
-import type { PullService } from './pulling.ts';
+import type { Located, PullService } from './pulling.ts';
 import { checkPropertyBytes, copyForRetry, locatorOf, newId, toRecord, toStored } from './record.ts';
 import { DEFAULT_QUEUES } from './topics.ts';
 import type { Transactions } from './transactions.ts';
@@ -93,6 +93,7 @@ export class SendService {
       pass();
     }
     received.value += all.length;
+    this.#parts.traffic.add(all.length, name);
     const bytesIn = all.reduce((sum, { bytes }) => sum + bytes, 0);
     await callers.throttle(caller, { bytesIn, messagesIn: all.length });
     return sent;
@@ -108,10 +109,25 @@ export class SendService {
     await callers.throttle(caller, { bytesIn: bodyBytes + propertyBytes, messagesIn: 1 });
   }
 
-  async sendBack(caller: Caller, { group, topic, locator, delayLevel, maxRetries }: SendBackRequest): Promise<void> {
-    const { ctx, callers, topics } = this.#parts;
-    callers.requireGroup(caller, 'read', group);
-    const { shard, record, name } = await this.#pulling.locate(caller, topic, locator, group);
+  async sendBack(caller: Caller, request: SendBackRequest): Promise<void> {
+    const { group, topic, locator } = request;
+    this.#parts.callers.requireGroup(caller, 'read', group);
+    await this.#retry(caller, await this.#pulling.locate(caller, topic, locator, group), request);
+  }
+
+  /** For a record of the group's retry topic that the caller may not read. */
+  retryUnseen(caller: Caller, group: string, shard: Shard, record: StoredRecord): Promise<void> {
+    const name = retryTopicOf(group);
+    const delayLevel = Math.max(1, toStored(record, shard, name).retries ?? 0);
+    return this.#retry(caller, { shard, record, name }, { group, delayLevel });
+  }
+
+  async #retry(
+    caller: Caller,
+    { shard, record, name }: Located,
+    { group, delayLevel, maxRetries }: Omit<SendBackRequest, 'topic' | 'locator'>,
+  ): Promise<void> {
+    const { ctx, topics } = this.#parts;
     const message = toStored(record, shard, name);
     const retries = Math.max(0, message.retries ?? 0);
     if (delayLevel < 0 || retries >= (await this.#maxRetries(group, maxRetries))) {

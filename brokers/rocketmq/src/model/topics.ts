@@ -51,7 +51,12 @@ export class Topics {
       // permission on a group allows auto-creating its retry topic, but not choosing the queue count
       this.#callers.requireTopic(caller, groupOfRetryTopic(name) === undefined ? 'create' : 'alter', name);
       const made = await this.make(name, queues, caller);
-      this.#callers.changed(caller, 'create', { type: 'topic', name: made.name }, `updateTopic with ${queues} queues`);
+      await this.#callers.changed(
+        caller,
+        'create',
+        { type: 'topic', name: made.name },
+        `updateTopic with ${queues} queues`,
+      );
       return this.#route(caller, name, made);
     }
     if (known.shards === queues) return this.#route(caller, name, known);
@@ -59,14 +64,19 @@ export class Topics {
     if (queues < known.shards)
       throw new RocketError('BAD_REQUEST', `${name} has ${known.shards} queues, and the number cannot be reduced`);
     const grown = await this.#ctx.storage.alterTopic(known.name, { shards: queues });
-    this.#callers.changed(caller, 'alter', { type: 'topic', name: grown.name }, `updateTopic with ${queues} queues`);
+    await this.#callers.changed(
+      caller,
+      'alter',
+      { type: 'topic', name: grown.name },
+      `updateTopic with ${queues} queues`,
+    );
     return this.#route(caller, name, grown);
   }
 
   async delete(caller: Caller, name: string): Promise<void> {
     const topic = this.require(caller, 'delete', name);
     await this.#ctx.storage.deleteTopic(topic.name);
-    this.#callers.changed(caller, 'delete', { type: 'topic', name: topic.name }, 'deleteTopic');
+    await this.#callers.changed(caller, 'delete', { type: 'topic', name: topic.name }, 'deleteTopic');
   }
 
   /** @throws FORBIDDEN, TOPIC_NOT_FOUND, TOPIC_INVALID */

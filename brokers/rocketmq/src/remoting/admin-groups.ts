@@ -1,8 +1,10 @@
 /** Handlers for the group commands of `mqadmin`. */
-import type { Caller, GroupSettings, Model, Queue } from '../model/port.ts';
+import { errorMessage } from '@robustmq/core/internal';
+import type { Caller, GroupChanges, Model, Queue } from '../model/port.ts';
 import { queuesIn } from './admin-topics.ts';
 import { ignoreRefusals, malformed, Request, Status } from './codes.ts';
 import type { Command } from './frame.ts';
+import { RETRY_PREFIX } from './names.ts';
 import { storedBefore } from './pull.ts';
 import { type ConsumerMetadata, metadataOf } from './registrations.ts';
 import {
@@ -23,20 +25,7 @@ const COUNT_BYTES = 1_048_576;
 const COUNT_MS = 1000;
 
 export const groupAdmin: Handlers = {
-  [Request.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP]: async (request, caller, { model }) => {
-    const body = jsonIn(request);
-    const { consumeEnable, consumeMessageOrderly, retryMaxTimes, groupRetryPolicy, retryQueueNums = 1 } = body;
-    if (consumeEnable === false) throw malformed('consumeEnable must be true: use access rules to stop a group');
-    if (body.notifyConsumerIdsChangedEnable === false) throw malformed('notifyConsumerIdsChanged must be true');
-    if (retryQueueNums !== 1)
-      throw malformed('retryQueueNums must be 1: use updateTopic to add queues to a retry topic');
-    await model.setGroup(caller, text(body, 'groupName'), {
-      ...(typeof consumeMessageOrderly === 'boolean' && { fifo: consumeMessageOrderly }),
-      ...(typeof retryMaxTimes === 'number' && { maxRetries: retryMaxTimes }),
-      ...(groupRetryPolicy !== undefined && { retryPolicy: retryPolicyIn(groupRetryPolicy) }),
-    });
-    return EMPTY_SUCCESS;
-  },
+  [Request.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP]: updateGroup,
 
   [Request.DELETE_SUBSCRIPTIONGROUP]: async ({ fields }, caller, { model }) => {
     // version 4 calls the field removeOffset
@@ -46,13 +35,12 @@ export const groupAdmin: Handlers = {
 
   [Request.GET_SUBSCRIPTIONGROUP_CONFIG]: async ({ fields }, caller, { model }) => {
     const group = text(fields, 'group');
-    return json(configOf(group, await model.group(caller, group)));
+    return json(await configOf(model, caller, group));
   },
 
   [Request.GET_ALL_SUBSCRIPTIONGROUP_CONFIG]: async (_request, caller, { model }) => {
     const groups: [string, object][] = [];
-    for (const group of await model.groups(caller))
-      groups.push([group, configOf(group, await model.group(caller, group))]);
+    for (const group of await model.groups(caller)) groups.push([group, await configOf(model, caller, group)]);
     return json({ subscriptionGroupTable: Object.fromEntries(groups) });
   },
 
@@ -95,13 +83,51 @@ export const groupAdmin: Handlers = {
   [Request.INVOKE_BROKER_TO_RESET_OFFSET]: resetOffsets,
 };
 
-function configOf(groupName: string, { fifo, maxRetries, retryPolicy }: GroupSettings): object {
+/** Scripts written for Apache RocketMQ must keep working, so a setting that cannot be applied only causes a warning. */
+async function updateGroup(request: Command, caller: Caller, client: Client): Promise<Response> {
+  const { model } = client;
+  const body = jsonIn(request);
+  const { consumeEnable, consumeMessageOrderly, retryMaxTimes, groupRetryPolicy, retryQueueNums } = body;
+  if (consumeEnable === false) throw malformed('consumeEnable must be true: use access rules to stop a group');
+  const group = text(body, 'groupName');
+  const ignored = new Map<string, string>();
+  let retryPolicy: GroupChanges['retryPolicy'];
+  try {
+    if (groupRetryPolicy !== undefined) retryPolicy = retryPolicyIn(groupRetryPolicy);
+  } catch (error) {
+    ignored.set('groupRetryPolicy', errorMessage(error));
+  }
+  await model.setGroup(caller, group, {
+    ...(typeof consumeMessageOrderly === 'boolean' && { fifo: consumeMessageOrderly }),
+    ...(typeof retryMaxTimes === 'number' && { maxRetries: retryMaxTimes }),
+    ...(retryPolicy !== undefined && { retryPolicy }),
+  });
+  if (typeof retryQueueNums === 'number' && retryQueueNums !== (await retryQueuesOf(model, caller, group)))
+    await model
+      .setTopic(caller, RETRY_PREFIX + group, retryQueueNums)
+      .catch((error: unknown) => ignored.set('retryQueueNums', errorMessage(error)));
+  // mqadmin disables broadcasting unless told otherwise, so applying that would stop consumers that work today
+  for (const setting of ['consumeBroadcastEnable', 'notifyConsumerIdsChangedEnable'])
+    if (body[setting] === false) ignored.set(setting, 'it is always true');
+  for (const [setting, why] of ignored) client.ignored(group, setting, why);
+  return EMPTY_SUCCESS;
+}
+
+async function retryQueuesOf(model: Model, caller: Caller, group: string): Promise<number> {
+  const unknown = ignoreRefusals('TOPIC_NOT_FOUND', 'TOPIC_INVALID', 'FORBIDDEN');
+  return (await model.route(caller, RETRY_PREFIX + group).catch(unknown))?.queues ?? 1;
+}
+
+async function configOf(model: Model, caller: Caller, groupName: string): Promise<object> {
+  const { fifo, maxRetries, retryPolicy } = await model.group(caller, groupName);
   return {
     groupName,
     consumeEnable: true,
     consumeMessageOrderly: fifo,
     retryMaxTimes: maxRetries,
-    retryQueueNums: 1,
+    retryQueueNums: await retryQueuesOf(model, caller, groupName),
+    consumeBroadcastEnable: true,
+    notifyConsumerIdsChangedEnable: true,
     groupRetryPolicy: wireRetryPolicy(retryPolicy),
   };
 }

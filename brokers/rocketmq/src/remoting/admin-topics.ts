@@ -10,17 +10,17 @@ import { EMPTY_SUCCESS, type Handlers, integer, json, offsetTable, text } from '
 const READ_WRITE = 6;
 
 export const topicAdmin: Handlers = {
-  [Request.UPDATE_AND_CREATE_TOPIC]: async ({ fields }, caller, { model }) => {
+  [Request.UPDATE_AND_CREATE_TOPIC]: async ({ fields }, caller, client) => {
     if ((integer(fields, 'perm', READ_WRITE) & READ_WRITE) !== READ_WRITE)
       throw malformed('perm must be 6: use access rules to keep clients from reading or writing a topic');
-    // every topic accepts all message types
-    if (fields.attributes?.split(',').some((each) => each.startsWith('+') && !each.startsWith('+message.type=')))
-      throw malformed('message.type is the only topic attribute: use robust-server topic alter for other settings');
     const topic = text(fields, 'topic');
     const [read, write] = [integer(fields, 'readQueueNums'), integer(fields, 'writeQueueNums')];
-    if (write < read && (await model.route(caller, topic).catch(ignoreRefusals('TOPIC_NOT_FOUND')))?.queues === read)
-      throw malformed(`writeQueueNums must be ${read}: producers write to all queues of a topic`);
-    await model.setTopic(caller, topic, Math.max(read, write));
+    const { queues } = await client.model.setTopic(caller, topic, Math.max(read, write));
+    // every topic accepts all message types
+    if (fields.attributes?.split(',').some((each) => each.startsWith('+') && !each.startsWith('+message.type=')))
+      client.ignored(topic, 'attributes', 'use robust-server topic alter for settings other than message.type');
+    if (write !== read)
+      client.ignored(topic, write < read ? 'writeQueueNums' : 'readQueueNums', `clients use all ${queues} queues`);
     return EMPTY_SUCCESS;
   },
 
@@ -63,22 +63,32 @@ export const topicAdmin: Handlers = {
     return { body: Buffer.from(lines.join('')) };
   },
 
-  // `clusterList` fails without these statistics of RocketMQ's store, which this broker does not have
-  [Request.GET_BROKER_RUNTIME_INFO]: () =>
-    json({
+  [Request.VIEW_BROKER_STATS_DATA]: async ({ fields }, caller, { model }) => {
+    const [topic = '', group] = text(fields, 'statsKey').split('@');
+    if (fields.statsName !== (group === undefined ? 'TOPIC_PUT_NUMS' : 'GROUP_GET_NUMS'))
+      throw malformed('the statistics are TOPIC_PUT_NUMS of TOPIC, and GROUP_GET_NUMS of TOPIC@GROUP');
+    const [statsMinute, statsHour, statsDay] = await model.traffic(caller, topic, group);
+    return json({ statsMinute, statsHour, statsDay });
+  },
+
+  // `clusterList` fails without the statistics of RocketMQ's store, which this broker does not have
+  [Request.GET_BROKER_RUNTIME_INFO]: async (_request, _caller, { model }) => {
+    const [put, got] = await Promise.all([model.totalRate('in'), model.totalRate('out')]);
+    return json({
       table: {
         brokerActive: 'true',
         brokerVersion: String(VERSION),
         brokerVersionDesc: 'RobustMQ',
-        putTps: '0 0 0',
-        getTransferredTps: '0 0 0',
+        putTps: `${put} ${put} ${put}`,
+        getTransferredTps: `${got} ${got} ${got}`,
         pageCacheLockTimeMills: '0',
         sendThreadPoolQueueSize: '0',
         sendThreadPoolQueueHeadWaitTimeMills: '0',
         pullThreadPoolQueueSize: '0',
         pullThreadPoolQueueHeadWaitTimeMills: '0',
       },
-    }),
+    });
+  },
 };
 
 function configOf(route: Route): object {

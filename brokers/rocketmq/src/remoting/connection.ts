@@ -160,6 +160,10 @@ export class Connection implements Client, Deadline {
     };
   }
 
+  ignored(name: string, setting: string, why: string): void {
+    this.#log.warn({ name, setting, why }, `the RocketMQ setting ${setting} of ${name} is not applied`);
+  }
+
   /** Revalidates the login after users or rules have changed. */
   checkLogin(): void {
     if (this.#login !== undefined && !this.#isValid(this.#login)) this.destroy();

@@ -13,6 +13,8 @@ export interface Client extends RegisteredClient {
   readonly signal: AbortSignal;
   /** Pauses further requests until the returned function is called. Call it exactly once. */
   hold(): () => void;
+  /** Warns that a setting of the topic or group `name` was accepted without effect. */
+  ignored(name: string, setting: string, why: string): void;
 }
 
 export interface Response {

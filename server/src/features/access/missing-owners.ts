@@ -30,7 +30,9 @@ const SEARCHES: Readonly<Record<string, Search>> = {
   'dead-letter routes of AMQP queues': async ({ access }) => AmqpPermissions.of(access)?.ownerlessRoutes?.() ?? [],
   'cron messages': async ({ services }) => {
     const { messages } = await services.get(DelayedMessages).list({ limit: MAX_EXAMINED, onlyRepeating: true });
-    return messages.flatMap(({ topic, id, user = ANONYMOUS.name }) => (user === ANONYMOUS.name ? `${topic} ${id}` : []));
+    return messages.flatMap(({ topic, id, user = ANONYMOUS.name }) =>
+      user === ANONYMOUS.name ? `${topic} ${id}` : [],
+    );
   },
 };
 

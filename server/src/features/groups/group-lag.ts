@@ -72,21 +72,27 @@ export class LagReader {
     return this.#closedShards.size;
   }
 
-  /** Opens the closed shards that the last read found, one at a time: at most `count`, and for at most `withinMs`. */
-  async open(count: number, withinMs: number): Promise<void> {
+  /**
+   * Opens the closed shards that the last read found, one at a time: at most `count`, and for at most `withinMs`.
+   * @returns how many it has opened
+   */
+  async open(count: number, withinMs: number): Promise<number> {
     let left = count;
+    let opened = 0;
     const opening = async (): Promise<void> => {
       for (const { topic, index } of this.#closedShards.values()) {
         if (left <= 0) return;
         const shard = this.#storage.shard(topic, index);
         if (shard.unavailable !== undefined) continue;
         left--;
-        await shard.offsets().catch(() => {}); // its end stays unknown, and /readyz says why
+        // after a failure its end stays unknown, and /readyz says why
+        if (await shard.offsets().catch(() => undefined)) opened++;
       }
     };
     // a topic may be deleted meanwhile
     const ended = opening().catch(() => {});
     if (!(await settlesWithin(this.#clock, withinMs, ended))) left = 0;
+    return opened;
   }
 
   #lag({ topic: name, shard: index, offset }: GroupPosition, others: readonly ShardEnds[]): Lag {

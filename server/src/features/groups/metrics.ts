@@ -9,11 +9,10 @@ import { addLag, LagReader, NO_LAG } from './group-lag.ts';
  * empty labels.
  */
 const MAX_SERIES = 1000;
-/** How many shards, unused since startup, one scrape may open. */
-const MAX_OPENED_PER_SCRAPE = 10;
 /** Maximum number of shards that scrapes may open over the lifetime of the process. */
 const MAX_OPENED = 1000;
-const OPEN_TIMEOUT_MS = 10_000;
+/** A scrape opens shards that were not used since startup, until it has taken this long. */
+const OPEN_UNTIL_MS = 1000;
 /** Longer than the wait for a node that does not answer, and well within Prometheus's default timeout of 10 s. */
 const READ_TIMEOUT_MS = 4000;
 
@@ -36,12 +35,12 @@ export function addGroupLag(metrics: PrometheusMetrics, parts: GroupLagParts): v
     if (groups === undefined || storage === undefined) return EMPTY_READING;
     try {
       const reader = new LagReader(groups, storage, parts);
+      const endsAt = parts.clock.monotonic() + OPEN_UNTIL_MS;
       const found = await furthestBehind(reader);
-      const toOpen = Math.min(MAX_OPENED_PER_SCRAPE, MAX_OPENED - opened, reader.closed);
-      opened += toOpen;
-      // this scrape does not wait; the next one sees the opened shards
-      if (toOpen > 0) reader.open(toOpen, OPEN_TIMEOUT_MS).catch(() => {});
-      return found;
+      if (reader.closed === 0 || opened >= MAX_OPENED) return found;
+      const count = await reader.open(MAX_OPENED - opened, Math.max(0, endsAt - parts.clock.monotonic()));
+      opened += Math.max(1, count); // one may still be opening
+      return count === 0 ? found : await furthestBehind(reader);
     } catch (err) {
       // the other metrics are needed most when something is wrong
       parts.logger.warn({ err }, 'the lag of consumer groups cannot be read');

@@ -1,7 +1,8 @@
 /** Turns the reports of this node's queues into rows: looks up shard ends and timestamps, and computes rates. */
-import { firstRecords } from '@robustmq/broker-common/internal';
+import { countHidden, findHidden, firstRecords, type HiddenOffsets } from '@robustmq/broker-common/internal';
 import {
   type Clock,
+  deletionTime,
   type Logger,
   lagFrom,
   Pace,
@@ -11,10 +12,11 @@ import {
   type ShardOffsets,
   type Storage,
 } from '@robustmq/core';
-import { countHidden, findHidden, type HiddenOffsets } from './hidden-offsets.ts';
 import { Lookups } from './lookups.ts';
 import { idOf, type QueueRates, type QueueRow, type QueueSample } from './queue-row.ts';
 
+/** Streams deliver expired records, and the queues of plug-ins may too. */
+const SKIP_EXPIRED: ReadonlySet<string> = new Set(['share', 'rocketmq', 'rocketmq-pull']);
 const TIME_SLICE_MS = 2;
 /** How long a sample waits for the ends of shards and recounts, and then for timestamps and markers. */
 const ENDS_WAIT_MS = 300;
@@ -51,11 +53,13 @@ export class QueueSampler {
   readonly #timestamps: Lookups<number>;
   readonly #recounts: Lookups<QueueReport>;
   readonly #hidden: Lookups<HiddenOffsets>;
+  readonly #scanPace: Pace;
   /** Oldest first. */
   #baselines: readonly Baseline[] = [];
 
   constructor(parts: SamplerParts) {
     this.#parts = parts;
+    this.#scanPace = new Pace(parts.clock, TIME_SLICE_MS);
     this.#ends = new Lookups(parts.clock, { isFinal: false });
     this.#recounts = new Lookups(parts.clock, { isFinal: false });
     this.#hidden = new Lookups(parts.clock, { isFinal: false });
@@ -120,9 +124,15 @@ export class QueueSampler {
       // AMQP queues count their messages themselves
       if (from < offsets.lastStable && report.kind !== 'amqp') {
         const hidden = this.#hidden.get(`${idOf(report)}/${topicId}/${index}`, (last) =>
-          findHidden(storage.shard(topic, index), from, offsets, last),
+          findHidden(
+            storage.shard(topic, index),
+            from,
+            offsets,
+            last,
+            SKIP_EXPIRED.has(report.kind) ? this.#scanPace : undefined,
+          ),
         );
-        backlog.ready -= countHidden(hidden.value, from, offsets);
+        backlog.ready -= countHidden(hidden.value, from, offsets, deletionTime(this.#parts.clock));
         backlog.isLoading ||= hidden.isLoading;
       }
       backlog.published += offsets.committed;
@@ -135,6 +145,7 @@ export class QueueSampler {
       backlog.isLoading ||= isLoading;
       if (timestamp >= 0) backlog.oldestTimestamp = Math.min(timestamp, backlog.oldestTimestamp ?? timestamp);
     }
+    if (backlog.ready === 0) backlog.oldestTimestamp = oldestTimestamp;
     return backlog;
   }
 

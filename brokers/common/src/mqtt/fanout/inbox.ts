@@ -25,6 +25,8 @@ export interface DeliverySink {
   take(delivery: Delivery): void;
   /** Whether the sink sends this message of QoS 0 with QoS 1, so that it must not be dropped. */
   readonly needsAck?: ((message: Message) => boolean) | undefined;
+  /** Told of each message of QoS 0 that the sink misses, because it was away or too slow. */
+  readonly onDropped?: ((name: string) => void) | undefined;
 }
 
 /** The part of the live feed that an inbox uses. */

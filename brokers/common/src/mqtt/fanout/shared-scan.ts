@@ -395,7 +395,10 @@ export class SharedScan {
     const behind = this.#cursors.get(inbox);
     if (behind === undefined) return; // the subscriber left during an earlier delivery
     const delivery = match.delivery(this.#tail, offset, message);
-    if (delivery.qos === 0 && !inbox.sink.needsAck?.(message) && this.#shouldDrop(behind, offset, message)) return;
+    if (delivery.qos === 0 && !inbox.sink.needsAck?.(message) && this.#shouldDrop(behind, offset, message)) {
+      inbox.sink.onDropped?.(message.topic);
+      return;
+    }
     try {
       if (inbox.sink.hasRoom(this.#tail.shard)) inbox.sink.take(delivery);
       else {

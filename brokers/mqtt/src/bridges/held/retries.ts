@@ -177,7 +177,7 @@ export class HeldRetries {
 
   /** Resolves when each is settled or put back. */
   async #send(messages: readonly HeldMessage[]): Promise<void> {
-    const { clock, local, held, signal } = this.#options;
+    const { clock, local, held, signal, counters } = this.#options;
     const { shard } = held;
     const retains = await Promise.all(messages.map((one) => held.keepsRetainFlag(one, local.retained)));
     signal.throwIfAborted();
@@ -188,6 +188,8 @@ export class HeldRetries {
       if (packet !== undefined && local.mayRead(message.topic))
         return [{ ...packet, packetId: await local.reserve(one, shard) }];
       this.#open(one);
+      if (packet === undefined) local.messageExpired();
+      else counters.drop('out', 'no_rule', message.topic, 'mqttOnly excludes its name now');
       await this.#store(one);
       return [];
     });

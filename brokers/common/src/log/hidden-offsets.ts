@@ -1,0 +1,82 @@
+/** Finds the offsets in a backlog that have no message to deliver: markers, and aborted or expired records. */
+import { expiresAt, lagFrom, nextOffset, type Pace, type Shard, type ShardOffsets } from '@robustmq/core';
+import { readSkippingTrimmed } from './read-shard.ts';
+import { batchesIn, openBatch } from './records-in.ts';
+
+/** Only the beginning of a longer backlog is examined. */
+const MAX_OFFSETS = 100_000;
+const MAX_RANGES = 10_000;
+/** One sample reads up to 1 MiB of a backlog, and the next one continues. */
+const READ_BYTES = 262_144;
+const READS_PER_SCAN = 4;
+const MAX_DECODED_BYTES = 4 * 1024 * 1024;
+/** Expiry times are rounded up to this, so that neighboring records share a range. */
+const EXPIRY_STEP_MS = 1000;
+
+/** `since` is the wall time from which the offsets are hidden. */
+type Range = readonly [base: number, end: number, since: number];
+
+export interface HiddenOffsets {
+  /** The part of the log that was examined. */
+  readonly from: number;
+  readonly to: number;
+  readonly ranges: readonly Range[];
+  /** The topic's setting, on which the ranges depend. */
+  readonly messageTtlMs: number | undefined;
+}
+
+/** With `pace`, it also decodes the records to find their expiry times. */
+export async function findHidden(
+  shard: Shard,
+  position: number,
+  { logStart, lastStable }: ShardOffsets,
+  earlier: HiddenOffsets | undefined,
+  pace?: Pace,
+): Promise<HiddenOffsets> {
+  const from = Math.max(position, logStart);
+  const { settings } = shard.topic;
+  const { messageTtlMs } = settings;
+  const known =
+    earlier !== undefined && earlier.from <= from && earlier.messageTtlMs === messageTtlMs ? earlier : undefined;
+  const ranges = known?.ranges.filter(([, end]) => end > from) ?? [];
+  const limit = Math.min(lastStable, from + MAX_OFFSETS);
+  let to = Math.max(from, known?.to ?? from);
+  let decodedBytes = 0;
+  for (let reads = 0; reads < READS_PER_SCAN && to < limit && ranges.length < MAX_RANGES; reads++) {
+    const read = await readSkippingTrimmed(shard, to, { maxBytes: READ_BYTES, isolation: 'stable' });
+    for (const { chunk, at, header } of batchesIn(read, to)) {
+      if (decodedBytes > MAX_DECODED_BYTES) return { from, to, ranges, messageTtlMs };
+      hide(ranges, to, header.baseOffset);
+      const cursor = pace && (await openBatch(chunk, at, header));
+      decodedBytes += cursor?.bytes.length ?? 0;
+      while (cursor?.next()) {
+        const turn = pace?.step(cursor.steps);
+        if (turn !== undefined) await turn;
+        const { offset, timestamp } = cursor;
+        if (offset < to) continue;
+        if (ranges.length >= MAX_RANGES) return { from, to: offset, ranges, messageTtlMs };
+        const expiry = expiresAt({ timestamp, headers: cursor.headers() }, settings);
+        hide(ranges, offset, offset + 1, Math.ceil(expiry / EXPIRY_STEP_MS) * EXPIRY_STEP_MS);
+      }
+      to = nextOffset(header);
+    }
+    hide(ranges, to, read.next);
+    to = Math.max(to, read.next);
+  }
+  return { from, to, ranges, messageTtlMs };
+}
+
+/** How many of the offsets that `lagFrom` counts are hidden at the wall time `now`. */
+export function countHidden(hidden: HiddenOffsets | undefined, from: number, offsets: ShardOffsets, now = 0): number {
+  const lagAt = (offset: number): number => lagFrom(Math.max(offset, from), offsets);
+  return (
+    hidden?.ranges.reduce((sum, [base, end, since]) => sum + (since <= now ? lagAt(base) - lagAt(end) : 0), 0) ?? 0
+  );
+}
+
+function hide(ranges: Range[], base: number, end: number, since = 0): void {
+  if (end <= base || since >= Number.MAX_SAFE_INTEGER) return;
+  const last = ranges.at(-1);
+  if (last?.[1] === base && last[2] === since) ranges[ranges.length - 1] = [last[0], end, since];
+  else ranges.push([base, end, since]);
+}
