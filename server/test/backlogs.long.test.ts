@@ -161,7 +161,7 @@ test('the holds of a queue and a bridge outlast the loss of their nodes', { time
         await expect.poll(async () => (await hostOf()).node, POLL_OPTIONS).toBeOneOf(nodes.others(node));
         await writeAll();
         // shows that retention has run since the failover
-        const oldest = async () => (await admin.api('topics/unheld/shards/0')).offsets?.logStart;
+        const oldest = async () => (await admin.api('topics/unheld/records?limit=1')).offset;
         await expect.poll(oldest, POLL_OPTIONS).toBeGreaterThan(100 * round);
         if (round === 0) await nodes.start(node).then(() => nodes.allUp());
       }
