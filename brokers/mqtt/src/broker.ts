@@ -168,7 +168,7 @@ export class MqttBroker implements Broker {
       cluster,
       wills: {
         mayPublish,
-        prepare: (will, sender) => wills.prepare(will, sender),
+        prepare: (...will) => wills.prepare(...will),
       },
       forgetMember: async (group, filter, client) => {
         await this.#services.shared.forget(group, filter, client);
