@@ -35,8 +35,7 @@ export class NameRights {
    * {@link allowsIn}.
    */
   resourceOf(principal: Principal, name: string, operation?: Operation, filters?: Filters): MqttResource {
-    const mayBeLeft = mayNameTopic(name) && (hasWildcard(name) || leavesMqttName(this.#storage.topic(name)));
-    if (mayBeLeft && operation !== undefined) {
+    if (operation !== undefined && this.#mayNameLeftTopic(name)) {
       const narrow = this.#resourceIn(WITHOUT_LEFT, principal, name, filters);
       if (wouldAllow(this.#authorizer, principal, operation, narrow)) return narrow;
     }
@@ -69,6 +68,12 @@ export class NameRights {
     if (hasWildcard(name)) return this.#topicsOf(name, view).length === this.#mapping.configured(name).length;
     const { topic, isMapped } = this.#mapping.destination(name, (each) => this.#exists(each, view));
     return isMapped ?? topic !== name;
+  }
+
+  #mayNameLeftTopic(filter: string): boolean {
+    if (!mayNameTopic(filter)) return false;
+    const level = filter.endsWith('/#') ? filter.slice(0, -2) : filter;
+    return hasWildcard(level) || leavesMqttName(this.#storage.topic(level));
   }
 
   #resourceIn(view: View, principal: Principal, name: string, filters?: Filters): MqttResource {
