@@ -86,7 +86,7 @@ const rows = [
     way: 'queue.declare, a dead-letter route',
     needs: ['write topic d-*'],
     given: ['create topic', 'read topic', 'write topic amq.default'],
-    survivesPassword: true,
+    outlivesAuthor: true,
     audit: 't-new-',
     prepare: (a) => a.site.api('PUT', `/api/queues/%2F/d-${a.id}`, { durable: true }),
     async start(a) {
@@ -113,6 +113,7 @@ const rows = [
   ),
   {
     way: 'basic.publish, delayed',
+    outlivesAuthor: true,
     needs: ['write topic'],
     given: ['write topic e-*'],
     ...delayed((a, seconds) =>

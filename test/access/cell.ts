@@ -48,7 +48,8 @@ export class Cell {
     const { row, column } = this;
     if (column.withholds || (column.change === undefined && row.start === undefined)) return undefined;
     return this.#step('afterwards', async () => {
-      const isRevoked = column.change !== undefined && !(column.keepsUser && row.survivesPassword);
+      const outlives = row.outlivesAuthor && (column.endsLogin || this.permission?.includes(' amqp '));
+      const isRevoked = column.change !== undefined && !(column.keepsUser && row.survivesPassword) && !outlives;
       if (column.endsLogin) await this.#client.closed;
       if (column.endsLogin && row.start === undefined) return await this.#expectNoLogin();
       const attempt = this.#started?.attempt ?? (await this.#attempt());

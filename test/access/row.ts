@@ -14,6 +14,7 @@
  * - `audit`: text that the operation's single audit line contains. A row without `audit` must write no audit line.
  * - `survivesPassword`: the node acts on the user's behalf without a login, so a password change does not stop the
  *   operation.
+ * - `outlivesAuthor`: as on RabbitMQ, it must also continue without its user, or without that user's AMQP permission.
  */
 import { eventually } from '../support/wait.ts';
 
