@@ -1,4 +1,5 @@
 /** What MQTT's users keep when a topic or an imported queue gets one of their names. */
+import { RuleBook } from '@robustmq/broker-common';
 import { expect, test } from 'vitest';
 import { Peer } from '../../../brokers/mqtt/test/peer.ts';
 import { command, portOf, withNode } from '../node-fixture.ts';
@@ -40,6 +41,32 @@ test.each(['device', 'collector', 'app'])('a new topic takes neither the name no
     'brokers.mqtt.amqpVirtualHost=/',
   ),
 );
+
+test("rules and permissions that cannot read a topic's name do not keep a gateway from it", () =>
+  withUsers(
+    ['service', 'gateway', 'app'],
+    async (ports, node) => {
+      for (const rule of ['dev all mqtt-topic %u/#', '* all mqtt-topic dev-%c/#'])
+        expect((await command(`acl add allow ${rule} --mqtt-only`.split(' '), { node })).code).toBe(0);
+      await ask(ports, 'PUT', '/api/permissions/%2F/app', { ...EVERYTHING, read: '^$' });
+      await createAlerts(ports);
+      const service = await subscriber(ports, 'service', 'alerts');
+      await publish(ports, 'gateway', 'alerts', 'shared');
+      expect(await service.take(1)).toEqual(['shared']);
+    },
+    'brokers.mqtt.amqpVirtualHost=/',
+  ));
+
+test("a rule reaches a queue's separate topic only if it covers the queue's name, or names that topic", () => {
+  const rule = (effect, resource, name) => ({ effect, resource, name, user: 'u', host: '*', operation: 'all' });
+  const name = 'amqp-.secret';
+  const reaches = (...rules) =>
+    new RuleBook(rules).decide({ name: 'u' }, 'none', 'read', { type: 'mqtt-topic', name, topics: () => [name] })
+      .allowed;
+  const patterns = ['*', '*!other*', 'amqp-.*', name, 'a*', 'amqp-*', '*!secret*', 'secret'];
+  expect(patterns.filter((each) => reaches(rule('allow', 'topic', each)))).toEqual(patterns.slice(0, 4));
+  expect(reaches(rule('allow', 'topic', '*'), rule('deny', 'mqtt-topic', 'secret'))).toBe(false);
+});
 
 test('a topic whose name had no limited reader is shared, and a later rule does not change that', () =>
   withUsers(['service', 'gateway'], async (ports) => {

@@ -144,7 +144,13 @@ function isDenied(rule: Rule, principal: Principal, operation: Operation, resour
   if (resource.type === 'topic') return rule.resource === 'topic' && deniesTopic(rule.name, resource.name);
   if (resource.type !== 'mqtt-topic')
     return rule.resource === resource.type && matchesName(rule.name, nameOf(resource));
-  if (rule.resource === 'mqtt-topic') return deniesFilter(rule.name, principal, resource.name);
+  if (rule.resource === 'mqtt-topic') {
+    const queue = queueOfTopic(resource.name);
+    return (
+      deniesFilter(rule.name, principal, resource.name) ||
+      (queue !== undefined && deniesFilter(rule.name, principal, queue))
+    );
+  }
   // a topic name is also a valid MQTT topic name
   return (
     rule.resource === 'topic' &&
@@ -155,8 +161,12 @@ function isDenied(rule: Rule, principal: Principal, operation: Operation, resour
 
 /** A rule that denies a queue's name also denies the queue's separate topic. */
 function deniesTopic(denied: string, topic: string): boolean {
-  if (matchesName(denied, topic)) return true;
-  return topic.startsWith(SEPARATE_QUEUE_PREFIX) && matchesName(denied, topic.slice(SEPARATE_QUEUE_PREFIX.length));
+  const queue = queueOfTopic(topic);
+  return matchesName(denied, topic) || (queue !== undefined && matchesName(denied, queue));
+}
+
+function queueOfTopic(topic: string): string | undefined {
+  return topic.startsWith(SEPARATE_QUEUE_PREFIX) ? topic.slice(SEPARATE_QUEUE_PREFIX.length) : undefined;
 }
 
 function deniesFilter(denied: string, principal: Principal, filter: string): boolean {
@@ -201,6 +211,14 @@ function allowsName(rule: Rule, name: string): boolean {
 
 /** `pattern` is the name of an allow rule for topics. */
 export function allowsTopicName(pattern: string, name: string): boolean {
+  // a pattern such as `a*` must not reach a queue through the prefix of its separate topic
+  const queue = queueOfTopic(name);
+  if (queue !== undefined && queueOfTopic(pattern) === undefined && !matchesUnlessExcluded(pattern, queue))
+    return false;
+  return matchesUnlessExcluded(pattern, name);
+}
+
+function matchesUnlessExcluded(pattern: string, name: string): boolean {
   const at = pattern.indexOf('*!');
   if (at < 0) return matchesName(pattern, name);
   const excluded = pattern.slice(at + 2, -1);
