@@ -177,8 +177,13 @@ test("a group's lag omits the topics that the user may not describe", () =>
         }),
       );
     expect(await lags()).toEqual([2, 2, 2]);
+    await run('queue set q --from earliest');
+    await run('queue reset q --topic secret --to earliest');
+    const backlogs = async () => (await (await fetchAs(node, 'bob:p', '/api/v1/backlogs')).json()).queues;
+    await expect.poll(backlogs).toMatchObject([{ ready: 1 }]);
     await run('acl add deny bob all topic secret');
     expect(await lags()).toEqual([1, 1, 1]);
+    expect(await backlogs()).toMatchObject([{ ready: 0, isPartial: true }]);
   }));
 
 test('once logins are required, status lists what has no owner until it is assigned or ended', () =>

@@ -157,6 +157,19 @@ test("a queue from RabbitMQ's export takes neither the MQTT name nor a later top
     expect(await sendAndPeek(ports, 'jobs', 'last')).toEqual(['forged', 'last']);
   }));
 
+test("declared and migrated queues leave a device's wildcard group and its publishers alone", () =>
+  withUsers(
+    ['device', 'gateway', 'app'],
+    async (ports) => {
+      await sendAndPeek(ports, 'own', 'last');
+      await ask(ports, 'POST', '/api/definitions', { queues: definitions('jobs').queues, rabbit_version: '4.2.0' });
+      const device = await subscriber(ports, 'device', '$share/g/+');
+      await publish(ports, 'gateway', 'jobs', 'message');
+      expect(await device.take(1)).toEqual(['message']);
+    },
+    'brokers.mqtt.amqpVirtualHost=/',
+  ));
+
 test("an administrator's other queues stay shared, and status lists them until rules confirm that", () =>
   withUsers(['device'], async (ports, node) => {
     const run = async (line) => (await command(line.split(' '), { node })).out;

@@ -17,7 +17,7 @@ import { importWarnings } from './import-warnings.ts';
 import { type Json, parseExchange, parseName, parseObject, parseQueue, parseQueueType } from './json.ts';
 import { importHostLimits, importUserLimits, isHostLimits, limitsOfUsers } from './limits.ts';
 import { mapInBatches } from './listing.ts';
-import { migratedUsers } from './migrated-users.ts';
+import { isFromRabbitMq, migratedUsers } from './migrated-users.ts';
 import { NotReplaced } from './not-replaced.ts';
 import { importPolicy, isOperatorPolicy } from './policies.ts';
 import { parseHostName } from './vhosts.ts';
@@ -55,6 +55,7 @@ export class Import {
   readonly #looseFields: Json;
   /** The `limits` of the imported virtual hosts. */
   readonly #hostLimits: { readonly name: string; readonly value: unknown }[] = [];
+  readonly #isMigrated: boolean;
   readonly #migratedUsers: readonly UserPermissions[];
   readonly #budget: TimeBudget;
   readonly #separateQueues: string[] = [];
@@ -74,6 +75,7 @@ export class Import {
       else if (SECTIONS.includes(section)) throw badRequest(`${section} must be a list`);
     if (![...SECTIONS, ...PARAMETER_SECTIONS].some((section) => this.#sections.has(section)))
       throw badRequest(`the body has none of ${SECTIONS.join(', ')}: send a definitions file`);
+    this.#isMigrated = isFromRabbitMq(file);
     this.#migratedUsers = migratedUsers(file, this.#items('users'), this.#items('permissions'));
     this.#budget = new TimeBudget(call.managed.ctx.clock);
   }
@@ -178,7 +180,10 @@ export class Import {
     const declared = parseQueue(item['name'], { ...item, arguments: table });
     const users = vhost === DEFAULT_HOST ? this.#migratedUsers : [];
     const isAmqpOnly = await this.#budget.run(hasAmqpOnlyUser(this.#call.managed.ctx, users, declared.name));
-    const known = await (await this.#call.session(vhost)).ensureQueue(declared, true, { isAmqpOnly });
+    const known = await (await this.#call.session(vhost)).ensureQueue(declared, true, {
+      isAmqpOnly,
+      isMigrated: this.#isMigrated,
+    });
     if (known.identity.separateTopic !== undefined) this.#separateQueues.push(known.name);
     this.#skipUnapplied('queues', item, 'arguments', [
       ...unappliedQueueArguments(known.identity, known.arguments),

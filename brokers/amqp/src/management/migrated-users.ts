@@ -2,12 +2,16 @@ import { UserPermissions } from '@robustmq/broker-common/internal';
 import { DEFAULT_HOST } from '../topology/catalog.ts';
 import type { Json } from './json.ts';
 
+export function isFromRabbitMq(file: Json): boolean {
+  return Boolean(file['rabbit_version'] ?? file['rabbitmq_version']) && file['product_name'] !== 'RobustMQ';
+}
+
 /**
  * The permissions in `/` of the users in RabbitMQ's own export, except administrators. Empty for any other file, which
  * may be written to share its queues with other protocols.
  */
 export function migratedUsers(file: Json, users: readonly Json[], permissions: readonly Json[]): UserPermissions[] {
-  if (!(file['rabbit_version'] ?? file['rabbitmq_version']) || file['product_name'] === 'RobustMQ') return [];
+  if (!isFromRabbitMq(file)) return [];
   const admins = new Set(
     users.flatMap(({ name, tags }) =>
       String(tags)

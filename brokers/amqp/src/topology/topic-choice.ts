@@ -8,6 +8,8 @@ import type { ClientContext } from './client-context.ts';
 export interface ImportedQueue {
   /** It comes from RabbitMQ, with a user who has no rights to the topic of its name. */
   readonly isAmqpOnly: boolean;
+  /** It comes from RabbitMQ, where no MQTT client could publish to it by its name. */
+  readonly isMigrated: boolean;
 }
 
 /**
@@ -24,9 +26,11 @@ export async function chooseTopic(
   const { storage, logger } = client.ctx;
   const { store } = client.topology;
   const usual = store.topicOf(client.vhost, queue);
-  const annotated = (topic: string): TopicChoice => ({
-    topicAnnotations: imported ? LEAVES_NAME : createdBy(client.ctx, client.principal, topic).annotations,
-  });
+  const annotated = (topic: string): TopicChoice => {
+    if (imported?.isMigrated === false || (topic !== queue && client.hasPermission))
+      return { topicAnnotations: LEAVES_NAME };
+    return { topicAnnotations: createdBy(client.ctx, imported ? undefined : client.principal, topic).annotations };
+  };
   if (usual !== queue || !needsSeparateTopic(client, queue, imported)) return annotated(usual);
   const separateTopic = separateTopicNameOf(queue);
   if (store.isForeignTopic(separateTopic)) throw client.refusal('queue', queue);

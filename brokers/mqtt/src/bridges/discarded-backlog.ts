@@ -38,9 +38,15 @@ export async function countDiscarded(
   const removed = filters.filter(({ filter, qos }) => qos > 0 && !isKept(filter));
   if (removed.length === 0) return;
   const mapping = new TopicMapping(ctx.config.mappings, ctx.config.catchAll);
+  // a shard without a position was created after the session was last stored
+  const known = new Set(next.map(([topicId, index]) => `${topicId}/${index}`));
+  const newer = [...ctx.storage.topics()]
+    .filter((topic) => removed.some(({ filter }) => mapping.mayHold(topic, filter)))
+    .flatMap(({ id, shards }) => Array.from({ length: shards }, (_, index): StoredShardOffset => [id, index, 0]))
+    .filter(([topicId, index]) => !known.has(`${topicId}/${index}`));
   // the ends come first, because later messages were never part of the backlog
   const ranges = await new Pace(ctx.clock).map(
-    next,
+    [...next, ...newer],
     async (place) => {
       const shard = shardAt(ctx.storage, place);
       return shard === undefined ? [] : [{ shard, from: place[2], to: (await shard.offsets()).lastStable }];

@@ -1,5 +1,5 @@
 /** Queues of every kind in the whole cluster: their figures, their first messages, and purging. */
-import { unknownQueue } from '@robustmq/broker-common/internal';
+import { newQueueCounters, unknownQueue } from '@robustmq/broker-common/internal';
 import { type JsonSchema, Pace, type QueueKey, RobustError, StorageError } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
@@ -73,7 +73,7 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
     const key = { kind, name, vhost, broker };
     const findIn = ({ rows, silent }: ClusterQueues): QueueRow | undefined => {
       const row = rows.get(idOf(key)) ?? rows.get(idOf({ ...key, vhost: vhost ?? '/' }));
-      if (row !== undefined && mayDo(request, 'describe', row.resource)) return row;
+      if (row !== undefined && mayDo(request, 'describe', row.resource)) return visiblePart(request, row);
       if (silent === undefined) return undefined;
       throw new StorageError('NODE_DOWN', `the queue was not found, but node ${silent.join(', ')} has not reported`, {
         hint: 'Try again',
@@ -111,7 +111,7 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
       const found: QueueRow[] = [];
       await pace.map(rows.values(), (row) => {
         const isWanted = (kind ?? row.kind) === row.kind && row.name.includes(search);
-        if (isWanted && mayDo(request, 'describe', row.resource)) found.push(row);
+        if (isWanted && mayDo(request, 'describe', row.resource)) found.push(visiblePart(request, row));
       });
       const compare = (one: QueueRow, other: QueueRow): number =>
         (valueOfRow(other) ?? -1) - (valueOfRow(one) ?? -1) || byName(one, other);
@@ -170,6 +170,14 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
       return { purged };
     },
   );
+}
+
+/** A group's figures are sums over its topics, so they are withheld from a user who may not describe them all. */
+function visiblePart(request: FastifyRequest, row: QueueRow): QueueRow {
+  if (row.resource.type !== 'group' || row.topics.every((name) => mayDo(request, 'describe', { type: 'topic', name })))
+    return row;
+  const totals = { ...newQueueCounters(), published: undefined };
+  return { ...row, ready: 0, unacknowledged: 0, oldestAgeMs: undefined, rates: undefined, totals, isPartial: true };
 }
 
 function byName(one: QueueRow, other: QueueRow): number {
