@@ -7,6 +7,8 @@ import { Link, numbered } from '../../../../test/support/bridge-site.ts';
 import { firstRecords } from '../../../common/src/queue/peek.ts';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';
 import { Backlog } from '../../src/bridges/backlog.ts';
+import { countDiscarded } from '../../src/bridges/discarded-backlog.ts';
+import { Peer } from '../peer.ts';
 import { startOn } from '../start-broker.ts';
 import { bridgeTo, openClient, openHub } from './helpers.ts';
 
@@ -237,4 +239,20 @@ test('messages of QoS 0 that an outage loses are counted once, in memory and in 
   await third.broker.close();
   link.restore();
   await (await start()).until({ dropped: 3 - third.metric('robust_mqtt_bridge_dropped_total'), lag: 0 });
+});
+
+test("a removed rule's backlog is counted in a topic for which a killed node stored no position", async () => {
+  const { storage } = (await new World().host()).node;
+  const { port } = await startOn(storage);
+  const device = await Peer.connect(port, 'device');
+  for (const name of ['s/a', 'kept/a', 's/b']) await device.publish(name, 'x');
+  const dropped = [];
+  await countDiscarded({ filters: [{ filter: 's/#', qos: 1 }], next: [] }, new Map(), {
+    ctx: { storage, clock: systemClock, logger: silentLogger, config: { mappings: [], catchAll: 'mqtt' } },
+    counters: { drop: (_direction, _reason, name) => dropped.push(name) },
+    localClientId: 'bridge',
+    signal: new AbortController().signal,
+    mayRead: () => true,
+  });
+  expect(dropped.sort()).toEqual(['s/a', 's/b']);
 });
