@@ -12,8 +12,6 @@ export const EXCEPTIONS: Readonly<Record<string, string>> = {
     SKIPS_ITSELF,
   'feature flags lists deprecated feature flags in use': SKIPS_ITSELF,
   'feature flags lists deprecated feature flags': 'it expects a deprecated feature, and a node has none',
-  'PUT /users/{name} updates the user with a password hash and hashing function':
-    'it reads the hash back, and hashes are never returned',
   'PUT /api/parameters/{component}/{vhost}/{name} when the parameter does not exist creates the parameter':
     'it creates a federation upstream',
   'GET /api/parameters when there are runtime parameters returns the list of parameters':
