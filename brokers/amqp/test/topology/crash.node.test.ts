@@ -15,6 +15,7 @@ async function open(meta, topics, step = (write) => write()) {
     unapplied: { report() {} },
     topicOf: (_, name) => name,
     restrictsTopic: () => false,
+    isForeignTopic: () => false,
     create: ({ id }) => step(async () => topics.add(id)),
     destroy: ({ id }) => step(async () => topics.delete(id)),
     open: () => ({ counts: async () => ({ messages: 0, consumers: 0 }), close: () => {} }),
