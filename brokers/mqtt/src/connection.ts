@@ -538,11 +538,12 @@ export class Connection implements SessionPort, TransportOwner {
       else if (request.will !== undefined) this.#services.wills.support.refresh();
     } else await this.#keepWill(request, principal);
     const resumed = this.opened(left);
+    // before the subscriptions are restored, which looks up their backlog in the index
+    this.#holdFeed(resumed?.filters.map(({ filter }) => filter) ?? [], expiry);
     // a QoS 0 message that is published after the CONNACK must find the subscriptions active
     const restored = resumed === undefined || this.#ended ? undefined : this.#subscriber.restore(resumed);
     if (restored !== undefined) await settlesWithin(clock, RESTORE_TIMEOUT_MS, restored);
     this.#accept(found && foundSession(found, storage), principal);
-    this.#holdFeed(resumed?.filters.map(({ filter }) => filter) ?? [], expiry);
     if (resumed === undefined) this.#subscriber.resumeFrom = undefined;
     else {
       await restored;
