@@ -92,6 +92,7 @@ export function isPredeclared(exchange: string): boolean {
  */
 export class Catalog {
   readonly #store: CatalogStore;
+  readonly #node: number;
   /** Includes virtual hosts of which only the contents have arrived so far. */
   readonly #hosts = new Map<string, KnownHost>();
   readonly #hostNames = new Set([DEFAULT_HOST]);
@@ -107,8 +108,9 @@ export class Catalog {
   readonly #byDestination = new SetMap<KnownBinding>();
   readonly #routers = new Map<string, Router>();
 
-  constructor(store: CatalogStore) {
+  constructor(store: CatalogStore, node: number) {
     this.#store = store;
+    this.#node = node;
   }
 
   /** The number of entries of all kinds. */
@@ -191,8 +193,12 @@ export class Catalog {
     return this.#routers.get(id);
   }
 
-  /** After a policy has changed, the caller runs {@link reapplyPolicies}. @returns the previous entry */
-  set(key: string, entry: Entry | undefined): Entry | undefined {
+  /**
+   * After a policy has changed, the caller runs {@link reapplyPolicies}.
+   * @param isResent the entry is part of a node's full state, so it may be older than the known entries
+   * @returns the previous entry
+   */
+  set(key: string, entry: Entry | undefined, isResent = false): Entry | undefined {
     const before = this.#entries.get(key);
     if (before !== undefined && JSON.stringify(before) === JSON.stringify(entry)) return before;
     const known = entry?.kind === 'queue' ? this.#byId.get(entry.id) : undefined;
@@ -203,11 +209,11 @@ export class Catalog {
       return before;
     }
     if (before !== undefined) this.#remove(key, before);
-    if (entry !== undefined) this.#add(key, entry);
+    if (entry !== undefined) this.#add(key, entry, isResent);
     return before;
   }
 
-  #add(key: string, entry: Entry): void {
+  #add(key: string, entry: Entry, isResent: boolean): void {
     this.#entries.set(key, entry);
     const host = this.#contentsOf(entry.vhost);
     if (entry.kind === 'vhost') this.#hostNames.add(entry.vhost);
@@ -216,7 +222,7 @@ export class Catalog {
     else if (entry.kind === 'ttl-history') this.#updateTtlHistory(entry.queue);
     else if (entry.kind === 'exchange') this.#addExchange(host, entry);
     else if (entry.kind === 'binding') this.#addBinding({ ...entry, key, arguments: loadTable(entry.arguments) });
-    else if (entry.unfinished === undefined) this.#addQueue(host, entry);
+    else if (entry.unfinished === undefined) this.#addQueue(host, entry, isResent);
   }
 
   #remove(key: string, entry: Entry): void {
@@ -276,7 +282,7 @@ export class Catalog {
     this.#byId.set(entry.id, exchange);
   }
 
-  #addQueue(host: KnownHost, entry: QueueEntry): void {
+  #addQueue(host: KnownHost, entry: QueueEntry, isResent: boolean): void {
     const { id, name, vhost } = entry;
     const tables = tablesOf(entry);
     const applied = applyPolicies(host, { ...entry, ...tables });
@@ -287,8 +293,12 @@ export class Catalog {
     const known: KnownQueue = { kind: 'queue', id, name, ...tables, applied, identity, resource, queue, topicName };
     this.#byId.set(id, known);
     this.#updateTtlHistory(id);
-    if (host.queues.has(name)) this.#shadowed.add(known);
-    else host.queues.set(name, known);
+    const other = host.queues.get(name);
+    const isOnOtherNode = (other?.identity.node ?? this.#node) !== this.#node;
+    // the declarer has already dropped that in-memory queue, because its node is down
+    const takesName = other === undefined || (isOnOtherNode && !isResent);
+    if (other !== undefined) this.#shadowed.add(takesName ? other : known);
+    if (takesName) host.queues.set(name, known);
   }
 
   #updateTtlHistory(id: string): void {

@@ -94,7 +94,7 @@ export class Topology {
     this.#ctx = ctx;
     this.#meta = meta;
     this.store = store;
-    this.catalog = new Catalog(store);
+    this.catalog = new Catalog(store, ctx.node.id);
     this.#policyUpdates = new PolicyUpdates(ctx, this.catalog);
     this.delays = new Delays(ctx, this.catalog);
     this.#rows = new TopologyRows(meta, ctx);
