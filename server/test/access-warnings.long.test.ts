@@ -1,4 +1,4 @@
-import { mkdir, readFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
@@ -22,6 +22,14 @@ test('a node without an admin warns, and access.adminPassword creates one but ne
         expect(await readyz()).not.toContain('NO_ADMIN');
         expect(await mayList(node, 'first-password')).toBe(true);
       });
+
+    // the manual's steps for a lost password
+    const file = join(folder, 'password');
+    await writeFile(file, 'third-password');
+    await whileRunning(folder, ['access.anonymous=admin'], (node) =>
+      command(['user', 'alter', 'admin', '--password-file', file], { node }),
+    );
+    await whileRunning(folder, [refused], async (node) => expect(await mayList(node, 'third-password')).toBe(true));
   }));
 
 test('an unwritable audit file causes a warning, and its lines are buffered', () =>

@@ -131,6 +131,7 @@ const queueReset: Command = {
       help: 'Required: earliest, latest, an offset, a time such as 2030-01-31T08:00Z, or "2h ago"',
     },
   },
+  notes: ['A queue that does not exist is created, so that you can choose where it starts.'],
   async run(call) {
     const [topic, to] = [call.flags.get('topic'), call.flags.get('to')];
     if (topic === undefined || to === undefined) throw usage(queueReset, '--topic and --to are required');
