@@ -34,7 +34,7 @@ export interface ForecastOptions extends EndsOptions {
 export interface TopicForecast {
   readonly id: string;
   readonly topic: string;
-  /** Whether it has records that are not archived yet. */
+  /** Whether it has records that no manifest lists yet, which may already be archived. */
   readonly isBehind: boolean;
   /** At most 100. A range that a store should have has `lostSince`, the wall time of its oldest segment. */
   readonly missing: readonly (MissingRange & { readonly lostSince?: number })[];

@@ -11,7 +11,8 @@
 import { createHash, subtle } from 'node:crypto';
 import { collect } from '../async/collect.ts';
 import type { BlobStore } from '../engine.ts';
-import { RobustError } from '../errors.ts';
+import { isStorageError, RobustError } from '../errors.ts';
+import { DamageMarks } from './damage-marks.ts';
 import {
   type BlobRef,
   decodeManifest,
@@ -37,12 +38,15 @@ const MAX_INLINE_HASH_BYTES = 256 * 1024;
 export class SnapshotFolder {
   readonly store: BlobStore;
   readonly cluster: string;
+  /** @internal */
+  readonly marks: DamageMarks;
   /** Least recently used first. */
   readonly #packs = new Map<string, Promise<Uint8Array | undefined>>();
 
   constructor(store: BlobStore, cluster: string) {
     this.store = store;
     this.cluster = cluster;
+    this.marks = new DamageMarks(store, this.path('manifests'));
   }
 
   path(kind: 'manifests' | 'data' | 'packs' | 'locks', name = ''): string {
@@ -65,17 +69,20 @@ export class SnapshotFolder {
     return this.store.put(this.path('manifests', manifest.name), encodeManifest(manifest));
   }
 
-  /** @throws SNAPSHOT_DAMAGED */
+  /** Marks a damaged file in the store, if it may write there. @throws SNAPSHOT_DAMAGED */
   async blob(ref: BlobRef): Promise<Uint8Array> {
     const { sha256, bytes, pack, at = 0 } = ref;
     const path = pack === undefined ? this.path('data', sha256) : this.path('packs', pack);
-    const found =
-      pack === undefined
-        ? await this.store.get(path, bytes + 1)
-        : (await this.#pack(path, ref))?.subarray(at, at + bytes);
-    if (found === undefined) throw snapshotDamagedError(path, 'is missing');
-    if ((await sha256Of(found)) !== sha256) throw snapshotDamagedError(path, 'does not match its checksum');
-    return found;
+    const reading = pack === undefined ? this.store.get(path, bytes + 1) : this.#pack(path, ref);
+    const file = await reading.catch(async (error: unknown) => {
+      // a bad sector or a frozen object, as opposed to an outage or missing permissions
+      if (isStorageError(error, 'IO_ERROR', 'STORE_MISCONFIGURED')) await this.marks.add(fileOf(ref));
+      throw error;
+    });
+    const found = pack === undefined ? file : file?.subarray(at, at + bytes);
+    if (found !== undefined && (await sha256Of(found)) === sha256) return found;
+    await this.marks.add(fileOf(ref));
+    throw snapshotDamagedError(path, found === undefined ? 'is missing' : 'does not match its checksum');
   }
 
   /** @throws SNAPSHOT_DAMAGED */
@@ -141,7 +148,7 @@ export function fileOf(ref: BlobRef): string {
   return ref.pack ?? ref.sha256;
 }
 
-/** Writes blobs, skipping those that are already stored. */
+/** Writes blobs, skipping those that are already stored and not known to be damaged. */
 export class BlobWriter {
   newBytes = 0;
   readonly #folder: SnapshotFolder;
@@ -153,17 +160,19 @@ export class BlobWriter {
   }
 
   hasAll(blobs: readonly BlobRef[]): boolean {
-    return blobs.every(({ sha256 }) => this.#stored.has(sha256));
+    return blobs.every(({ sha256 }) => this.#stored.has(sha256) && !this.#folder.marks.found.has(sha256));
   }
 
   async put(bytes: Uint8Array): Promise<BlobRef> {
     const sha256 = await sha256Of(bytes);
-    if (!this.#stored.has(sha256)) {
+    const ref = { sha256, bytes: bytes.length };
+    if (!this.hasAll([ref])) {
       await this.#folder.store.put(this.#folder.path('data', sha256), bytes);
       this.#stored.add(sha256);
+      this.#folder.marks.found.delete(sha256);
       this.newBytes += bytes.length;
     }
-    return { sha256, bytes: bytes.length };
+    return ref;
   }
 
   /** Writes each item as a line of JSON, split into pages. */

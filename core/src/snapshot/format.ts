@@ -251,6 +251,6 @@ export function parse<T>(line: string, shape: Shape<T>, where: string): T {
 
 export function snapshotDamagedError(where: string, what: string): RobustError {
   return new RobustError('SNAPSHOT_DAMAGED', `${where} ${what}`, {
-    hint: 'Use another snapshot, restore the file from a backup, or restore the rest with --accept-loss. While the cluster runs, `snapshot create --full` takes a manual one that needs no earlier file',
+    hint: 'Use another snapshot, restore the file from a backup, or restore the rest with --accept-loss. If the cluster still runs, use `snapshot verify` to find all damage and keep it out of later snapshots',
   });
 }

@@ -4,6 +4,7 @@
  */
 import { Pace } from '../async/pace.ts';
 import type { Clock, Random } from '../world.ts';
+import { isMark, markedFiles } from './damage-marks.ts';
 import type { SnapshotFolder } from './folder.ts';
 import { SCHEDULED_NAME, SNAPSHOT_NAME } from './format.ts';
 import { withLock } from './lock.ts';
@@ -37,8 +38,9 @@ export function pruneSnapshots(
     for (const name of packs) unused.add(name);
     const byPage = new Map<string, string[]>();
     let scheduledAt: number | undefined;
-    for (const name of await store.list(folder.path('manifests'))) {
-      if (readPin(name, options.clock.wall())?.isExpired === false) continue;
+    const listed = await store.list(folder.path('manifests'));
+    for (const name of listed) {
+      if (isMark(name) || readPin(name, options.clock.wall())?.isExpired === false) continue;
       // the draft of a manifest that was never finished
       if (!SNAPSHOT_NAME.test(name)) await store.delete(folder.path('manifests', name));
       else if (!names.includes(name))
@@ -60,6 +62,7 @@ export function pruneSnapshots(
       options.progress?.(++done, unused.size);
     };
     await new Pace(options.clock).map(unused, remove, DELETE_CONCURRENCY);
+    for (const file of markedFiles(listed)) if (unused.has(file)) await folder.marks.remove(file);
     return unused.size;
   });
 }

@@ -7,7 +7,7 @@ import { type MissingRange, missingRanges } from '../archive/missing-ranges.ts';
 import { checkSegment } from '../archive/read-segments.ts';
 import { findLostSegments, putManifestRow } from '../archive/restore.ts';
 import { toSealedRow } from '../archive/restored-chain.ts';
-import { compareObjects } from '../archive/verify.ts';
+import { compareObjects, type OrphanObject } from '../archive/verify.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta } from '../meta/port.ts';
 import { NEW_HEAD, type SegmentRow } from '../shard/chain.ts';
@@ -34,6 +34,8 @@ export interface Continuation {
   readonly findsDamage?: boolean;
   /** By internal topic: whether to delete a key. */
   readonly drops?: ReadonlyMap<string, (key: string) => boolean>;
+  /** Called for each segment object that no manifest lists, and that is therefore not restored. */
+  readonly stray?: (object: OrphanObject) => void;
   /** Called before anything is changed, and may throw to stop the restore. Called again if the list grows. */
   report(unrestored: readonly Unrestored[]): void;
 }
@@ -84,7 +86,7 @@ export class RestoreArchives {
     const archives = new RestoreArchives(await withAppendedSegments(mode.tiers, clock), mode);
     for (const tier of archives.tiers) {
       const { strays, missing } = compareObjects(tier.reader, tier.manifest);
-      for await (const _ of strays);
+      for await (const object of strays) mode.stray?.(object);
       for (const id of await findLostSegments(tier, missing)) archives.#lost.add(id);
     }
     await archives.#join();

@@ -40,3 +40,8 @@ export async function verifySnapshot(
   });
   return found;
 }
+
+/** Whether later snapshots will know of the damage that was found through this folder. */
+export function isDamageRecorded({ marks }: SnapshotFolder): boolean {
+  return marks.found.size > 0 && !marks.hasFailed;
+}

@@ -5,8 +5,9 @@
 import { Pace } from '../../async/pace.ts';
 import type { Clock, Random } from '../../world.ts';
 import { isUnreadable } from '../catalog.ts';
+import { markedFiles } from '../damage-marks.ts';
 import type { SnapshotFolder } from '../folder.ts';
-import { SCHEDULED_NAME, type SnapshotManifest } from '../format.ts';
+import { PACK_NAME, SCHEDULED_NAME, type SnapshotManifest } from '../format.ts';
 import { DAY_MS } from './merge.ts';
 import { type CheckStore, isIntact, isOrphan } from './packs.ts';
 import { readPin } from './pins.ts';
@@ -32,6 +33,7 @@ export class Inventory {
   /** Their times, by name. Undefined for one that is unreadable, or only named like a scheduled one. */
   readonly #snapshots = new Map<string, number | undefined>();
   readonly #files = new Map<string, Use>();
+  #marked = new Set<string>();
   #toVerify: string[] = [];
   #pinned: readonly string[] = [];
 
@@ -78,6 +80,19 @@ export class Inventory {
     this.#pinned = pinned;
   }
 
+  /**
+   * Takes note of the damage that other commands have found.
+   * @param names all files in the folder of the manifests
+   * @returns the files whose damage was not known yet
+   */
+  readMarks(names: ReadonlySet<string>): string[] {
+    const marked = markedFiles(names).filter((file) => PACK_NAME.test(file));
+    const added = marked.filter((file) => !this.#marked.has(file) && !this.damaged.has(file));
+    this.#marked = new Set(marked);
+    for (const file of added) this.damaged.add(file);
+    return added;
+  }
+
   /** Finds the files that are missing, and those that interrupted snapshots have left. */
   async compareWithListing(folder: SnapshotFolder, takenAt: number): Promise<void> {
     const listed = new Set(await folder.store.list(folder.path('packs')));
@@ -118,6 +133,11 @@ export class Inventory {
       if (!kept.some((time) => first <= time && time <= last)) unused.push(file);
     await remove('packs', unused.slice(0, MAX_DELETES), this.#files);
     for (const file of this.damaged) if (!this.#files.has(file)) this.damaged.delete(file);
+    for (const file of this.#marked) {
+      if (this.damaged.has(file)) continue;
+      await folder.marks.remove(file);
+      this.#marked.delete(file);
+    }
   }
 
   /** Reads this share of the files, and at least one. Each has its turn, in an order that differs after a restart. */

@@ -137,6 +137,10 @@ export class SnapshotSchedule {
     const omits = hasFiles ? 'tables.dir, which may be on one of those disks' : undefined;
     const newest = { name, takenAt, bytes, newBytes, omits, ...stale, isDamaged: hasDamage() };
     const names = await this.#publish(folder, taken.manifest, series.previous);
+    if (series.inventory.readMarks(names).some((file) => taken.files.has(file))) {
+      await folder.store.delete(folder.path('manifests', name));
+      throw snapshotDisturbedError('a stored file is damaged, so the next attempt copies its data again');
+    }
     await this.#record({ newest, ...(this.#failures > 0 && { error: undefined }) });
     series.previous = taken.manifest;
     this.#failures = 0;

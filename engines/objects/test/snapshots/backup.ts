@@ -65,11 +65,12 @@ export class Backup {
     from = undefined,
     takesOver = true,
     findsDamage = false,
+    files = new Map(this.files),
     attempt = (restore, _cluster) => restore(),
   } = {}) {
     const cluster = await this.cluster.withCopiedStores(this.cluster.random);
     const { clock } = cluster;
-    const backup = new Backup(cluster, {}, new Map(this.files));
+    const backup = new Backup(cluster, {}, files);
     const chosen = newestSnapshot(await backup.snapshots(from), until);
     let unrestored = [];
     const restore = async () => {

@@ -23,7 +23,7 @@ export const ERRORS: Explanations = {
   },
   SNAPSHOT_DAMAGED: {
     means: 'A file of the snapshot is missing, or does not match its checksum.',
-    todo: 'Use another snapshot, or restore the file from a backup. While the cluster is running, `snapshot create --full` takes a manual one that needs no earlier file.',
+    todo: 'Use another snapshot, or restore the file from a backup. If the cluster still runs, use `snapshot verify` to keep the damage out of later snapshots.',
   },
   BACKUP_AT_RISK: {
     means: 'Scheduled snapshots are overdue, failing, incomplete or damaged. `status` shows what would be lost.',

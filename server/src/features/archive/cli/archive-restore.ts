@@ -152,7 +152,7 @@ async function restoreAndPrint(
       ...notRestored.map(
         (name) => `Nothing was restored from ${name}. See what it holds with: archive ls --engine ${name}\n`,
       ),
-      `Schemas in the archive: ${schemas}. Only a snapshot has records that were not archived yet, other topics, committed offsets and users.\n`,
+      `Schemas in the archive: ${schemas}. Only a snapshot has records that no manifest listed yet, other topics, committed offsets and users.\n`,
       'Groups and queues have lost their positions. Queues, share groups and RocketMQ groups start at the restored records; Kafka consumer groups need auto.offset.reset=earliest.\n',
       transactionsText(topics, unchecked),
       snapshot === undefined

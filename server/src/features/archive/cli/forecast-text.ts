@@ -26,7 +26,7 @@ export function forecastText({ unlisted = [], shards, check }: ArchiveJson, maxR
         rank,
         `could not tell${found?.unknown ? `: ${found.unknown}` : ''}${ageMs > 0 ? `; known so far: ${age}` : ''}`,
       );
-    if (!bound && found?.isBehind) return row(rank, 'the records that are not archived yet');
+    if (!bound && found?.isBehind) return row(rank, 'the records that no manifest lists yet, even archived ones');
     return row(rank, ageMs > 0 ? age : found?.hidden.length ? 'the offsets below' : 'nothing');
   });
   const limited = (head: string[], rows: (string | number)[][]): string => {

@@ -15,6 +15,7 @@ import { type Call, type Command, printResult } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import { roughSize, withProgress } from '../../../cli/progress.ts';
 import { table } from '../../../cli/table.ts';
+import { Orphans } from '../../archive/cli/orphans.ts';
 import { changedText, engineCommands } from '../../archive/cli/restore-text.ts';
 import type { SavedEngines } from '../../engines/rows.ts';
 import { parseTime } from '../../records/reset-target.ts';
@@ -80,8 +81,12 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
     operands.length === 0 ||
     flags.has('old-cluster-is-gone') ||
     flags.has('accept-loss');
-  const continuation = continues
-    ? await continuationOf(call, config, { folder, manifest }, findings, readers)
+  const orphans = new Orphans();
+  const continuation: Continuation | undefined = continues
+    ? {
+        ...(await continuationOf(call, config, { folder, manifest }, findings, readers)),
+        stray: (object) => orphans.add(object),
+      }
     : undefined;
   let opened: Engines = new Map();
   const tables: TableRestored[] = [];
@@ -100,17 +105,21 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
     }),
   );
   const snapshot = snapshotJson(manifest);
+  const unlisted = continuation?.isLatest ? orphans.summary() : undefined;
   const later = topics.flatMap(({ name, isAfterCut }) => (isAfterCut ? name : []));
   // the manifest's decoder has checked the shape
   const commands = engineCommands((manifest.addedEngines ?? { instances: [] }) as SavedEngines, config);
   return printResult(
     call,
-    { snapshot, topics, engineCommands: commands, ...(continues && { ...findings, damaged, tables }) },
+    { snapshot, topics, engineCommands: commands, ...(continues && { ...findings, damaged, tables, unlisted }) },
     () =>
       [
         ...damaged.map((name) => `Snapshot ${name} is damaged or unreadable, and may have been newer\n`),
         `Restored snapshot ${manifest.name} of ${snapshot.takenAt}: ${topics.length} topics, ${roughSize(manifest.bytes)}\n`,
         continuation === undefined ? '' : modeText(continuation, opened) + findingsText(findings),
+        unlisted && orphans.count > 0
+          ? `${orphans.text()}Could not tell whether they hold records from after the snapshot. They are kept, but were not restored\n`
+          : '',
         continuation?.takesOver
           ? 'Before clients connect, repeat the changes to users and access rules since the snapshot\n'
           : '',
@@ -212,7 +221,7 @@ function modeText({ takesOver, isLatest, tiers }: Continuation, engines: Engines
   if (!takesOver)
     return `This was a drill: the old cluster keeps its stores. To replace it, use --old-cluster-is-gone\n${folders.join('')}`;
   const later = isLatest
-    ? 'were restored, except those of Kafka transactions'
+    ? 'were restored if its manifest or write-ahead objects have them, except those of Kafka transactions'
     : 'were not restored. Once the node starts, later snapshots can no longer restore them either';
   return tiers
     .filter(({ manifest }) => manifest.writtenAt > 0)

@@ -1,7 +1,7 @@
 import { isIPv6 } from 'node:net';
 import { RobustError, systemClock } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
-import { allSnapshotsIn } from '@robustmq/core/internal/snapshot';
+import { allSnapshotsIn, isDamageRecorded } from '@robustmq/core/internal/snapshot';
 import {
   foldersIn,
   onlyFolder,
@@ -47,7 +47,8 @@ const create: Command = {
     );
     const { name, topicCount, bytes, newBytes } = taken;
     const text = `Took snapshot ${name}: ${topicCount} topics, ${roughSize(bytes)}; ${roughSize(newBytes)} stored\n`;
-    return printResult(call, taken, () => text);
+    const reused = body.full ? '' : ', including those reused from earlier snapshots';
+    return printResult(call, taken, () => `${text}Not verified: \`snapshot verify\` reads all its files${reused}\n`);
   },
 };
 
@@ -117,10 +118,12 @@ const verify: Command = {
       const isScheduled = manifest.scheduled !== undefined;
       if (damage.length > 0) {
         const lines = damage.map(({ what, problem }) => `${what}: ${problem}\n`).join('');
-        const advice = isScheduled
-          ? 'Later ones may share these files. To copy everything again, delete the newest scheduled snapshot'
-          : 'Take the next one with --full';
-        printResult(call, { name, damage }, () => `${lines}Snapshot ${name} is damaged. ${advice}\n`);
+        const isRecorded = isDamageRecorded(folder);
+        const remedy = isScheduled ? 'delete the newest scheduled snapshot' : 'take the next one with --full';
+        const advice = isRecorded
+          ? 'Other snapshots may share these files, but the next one will not reuse them'
+          : `That could not be recorded in the store, so the next snapshot may reuse these files. Verify again with write access, or ${remedy}`;
+        printResult(call, { name, damage, isRecorded }, () => `${lines}Snapshot ${name} is damaged. ${advice}\n`);
         return EXIT.failed;
       }
       const gaps = isScheduled ? await gapsOf(folder, manifest) : undefined;

@@ -1,0 +1,45 @@
+/**
+ * A damage mark keeps later snapshots from reusing a file until it has been read back intact. Like a pin, it is an
+ * empty file among the manifests, which the schedule lists anyway.
+ */
+import type { BlobStore } from '../engine.ts';
+
+const PREFIX = '_damaged-';
+
+export class DamageMarks {
+  /** The damaged files that this command has found, and has not stored again. */
+  readonly found: Set<string> = new Set();
+  /** Whether the store has refused a mark, as it does with read-only credentials. */
+  hasFailed = false;
+  readonly #store: BlobStore;
+  readonly #folder: string;
+
+  constructor(store: BlobStore, folder: string) {
+    this.#store = store;
+    this.#folder = folder;
+  }
+
+  /** Never rejects, so that the caller can report the damage itself. */
+  async add(file: string): Promise<void> {
+    if (this.found.has(file)) return;
+    this.found.add(file);
+    try {
+      if (!this.hasFailed) await this.#store.put(this.#folder + PREFIX + file, new Uint8Array(0));
+    } catch {
+      this.hasFailed = true;
+    }
+  }
+
+  remove(file: string): Promise<void> {
+    return this.#store.delete(this.#folder + PREFIX + file);
+  }
+}
+
+export function isMark(name: string): boolean {
+  return name.startsWith(PREFIX);
+}
+
+/** @param names the files in the folder of the manifests */
+export function markedFiles(names: Iterable<string>): string[] {
+  return [...names].filter(isMark).map((name) => name.slice(PREFIX.length));
+}
