@@ -7,6 +7,11 @@ export function dayOf(wallMs: number): number {
   return Math.floor(wallMs / DAY_MS);
 }
 
+/** Whether timestamps that are unset or in seconds fall on this day. */
+export function isUndated(day: number): boolean {
+  return day >= -1 && day <= dayOf(MIN_PLAUSIBLE_MS);
+}
+
 /** Such as `2026-03-01`. */
 export function dayName(day: number): string {
   return new Date(day * DAY_MS).toISOString().slice(0, 10);

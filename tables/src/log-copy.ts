@@ -133,7 +133,15 @@ export class LogCopy {
     await draft.add(files.sort(byDay));
     const backfill = extendBackfill(base.backfill, files, clock.wall());
     const isCompactionDue = base.isCompactionDue === true || hasManyManifests(draft);
-    return { ...(await draft.finish('append')), ...progress, committedAt: clock.wall(), isCompactionDue, backfill };
+    const undatedUntil = this.#plan.firstKeptDay >= 0 ? (base.undatedUntil ?? base.committedAt) : undefined;
+    return {
+      ...(await draft.finish('append')),
+      ...progress,
+      undatedUntil,
+      committedAt: clock.wall(),
+      isCompactionDue,
+      backfill,
+    };
   }
 
   #hasRoom(elapsedMs: number): boolean {
@@ -182,7 +190,7 @@ export class LogCopy {
     // the topic's subject may have changed before the last records were read
     const topic = this.#context.storage.topicById(this.#plan.topic.id) ?? this.#plan.topic;
     const { clock, encoder } = this.#context;
-    // retention would otherwise drop such rows at once
+    // undated rows expire all together, which would never happen while more arrive
     const fallbackTimestamp = this.#plan.firstKeptDay >= 0 ? Math.floor(clock.wall()) : undefined;
     return encoder.encode({ ...input, topic, fallbackTimestamp, columns: this.#draft.columns, inForce: this.#inForce });
   }

@@ -40,6 +40,10 @@ export interface TableHead {
   readonly committedAt?: number;
   readonly inForce?: VersionInForce | undefined;
   readonly firstDay?: number | undefined;
+  /** No row with an implausible timestamp was copied after this time. If absent, `committedAt` is that bound. */
+  readonly undatedUntil?: number | undefined;
+  /** The first kept day of the last expiry, if that expiry spared such rows. */
+  readonly expiredBefore?: number | undefined;
   /** The day on which the last compaction finished. */
   readonly compactedDay: number;
   /** The latest version in which no manifest entry needs `refreshEntries`. */

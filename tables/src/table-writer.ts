@@ -12,7 +12,7 @@ import { supersededFlag, updateSuperseded } from './superseded.ts';
 import type { Horizon, TableHead } from './table-row.ts';
 import type { StoredTable } from './table-rows.ts';
 import { compact } from './upkeep/compact.ts';
-import { dropDaysBefore } from './upkeep/drop-days.ts';
+import { dropDaysBefore, isExpiryDue } from './upkeep/drop-days.ts';
 import { duePass, mergeBackfill } from './upkeep/merge-backfill.ts';
 import { mayNeedRefresh, refreshEntries } from './upkeep/refresh-entries.ts';
 import { repairManifests } from './upkeep/repair.ts';
@@ -184,9 +184,8 @@ export class TableWriter {
   }
 
   #needsTidying(head: TableHead, source: TableSource): boolean {
-    const { isCompactionDue, firstDay = Infinity } = head;
     if (duePass(head, this.#context.clock.wall(), source.settings.every) !== undefined) return true;
-    return isCompactionDue === true || firstDay < this.#firstKeptDay(source);
+    return head.isCompactionDue === true || isExpiryDue(head, this.#firstKeptDay(source));
   }
 
   #firstKeptDay({ settings: { retention } }: TableSource): number {
@@ -347,7 +346,7 @@ export class TableWriter {
 
   async #tidy(table: OpenTable, source: TableSource, copyMs: number): Promise<void> {
     const firstKeptDay = this.#firstKeptDay(source);
-    if ((table.row.firstDay ?? Infinity) < firstKeptDay)
+    if (isExpiryDue(table.row, firstKeptDay))
       await table.change(async (draft) => withExpired(draft.base, await dropDaysBefore(draft, firstKeptDay)));
     if (table.row.isCompactionDue) await table.change((draft) => compact(this.#context, draft));
     const pass = duePass(table.row, this.#context.clock.wall(), source.settings.every);

@@ -21,6 +21,30 @@ test('trimmed, old and expired records are counted under their reasons, and like
   expect(skipped.filter(({ warning }) => warning).map(({ reason }) => reason)).toEqual(['tooOld', 'missed']);
 });
 
+test('a retention that is set later counts from the copy if timestamps are unset or in seconds', async () => {
+  const { storage, store, clock, start, create, append } = await openWorld();
+  const now = Math.floor(clock.wall());
+  await create('t');
+  const timestamps = [-1, 1_700_000_000, now - 2 * DAY_MS, now - 9 * DAY_MS];
+  await append('t', ['unset', 'seconds', 'recent', 'old'], { timestamps });
+  await start();
+  await clock.advance(2000);
+  const retain = async (days) => {
+    await storage.alterTopic('t', { table: { every: 1000, retention: days * DAY_MS } });
+    await clock.advance(3000);
+    return store.values('t');
+  };
+  expect(await retain(7)).toEqual(['unset', 'seconds', 'recent']);
+  const { requests } = store;
+  await clock.advance(3000);
+  expect(store.requests).toBe(requests);
+  const wall = clock.wall.bind(clock);
+  clock.wall = () => wall() + 6 * DAY_MS;
+  await append('t', ['new']);
+  expect(await retain(7)).toEqual(['unset', 'seconds', 'new']);
+  expect(await retain(5)).toEqual(['new']);
+});
+
 test('offsets that an earlier release skipped are shown as unrecorded', async () => {
   const { meta, clock, start, create, append } = await openWorld();
   await create('t', { table: { every: 1000, retention: DAY_MS } });
