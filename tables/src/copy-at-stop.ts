@@ -56,7 +56,7 @@ export async function copyAtStop(
 async function copyRest(context: TableContext, writers: Writers, topic: Topic): Promise<boolean> {
   const { storage, clock, signal } = context;
   // the brokers have closed, but the Admin API and other nodes can still append to this node's shards
-  await servicesOf(storage).get(AppendFences)?.fence(topic.id, Number.POSITIVE_INFINITY);
+  await servicesOf(storage).get(AppendFences)?.fence(topic.id, Number.POSITIVE_INFINITY, 'stop');
   const ends = await readLogEnds(context, topic);
   if (ends.offsets.some((shard) => shard !== undefined && shard.lastStable < shard.committed))
     context.logger.warn(

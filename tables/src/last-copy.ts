@@ -1,10 +1,11 @@
 /** Lets a table catch up before its topic is deleted. */
 import { StorageError, sleep, type Topic } from '@robustmq/core';
-import { errorMessage, NO_TABLE, tableSettingsOf } from '@robustmq/core/internal';
+import { errorMessage, tableSettingsOf } from '@robustmq/core/internal';
 import { withRestMissed } from './accounting.ts';
 import { hasBlockedRecords, type LogEnds, readLogEnds, totalLag } from './backlog.ts';
 import type { TableContext } from './context.ts';
 import { keyOf, type ShardRanges } from './table-row.ts';
+import type { TopicFence } from './topic-fence.ts';
 import { sourceOf, type TableKey, type Writers } from './writers.ts';
 
 /** Shorter than the 30 s after which Kafka's clients give up on a request. */
@@ -15,24 +16,40 @@ const POLL_INTERVAL_MS = 100;
 /** The ends move if a transaction commits, and without limit if a node was not fenced. */
 const MAX_PASSES = 3;
 
-/** Call it while appends to the topic are fenced. @throws BACKPRESSURE if the table cannot catch up */
+/** @throws BACKPRESSURE if the table cannot catch up */
 export async function deleteWhenCopied(
   context: TableContext,
   writers: Writers,
+  fence: TopicFence,
   topic: Topic,
   remove: () => Promise<void>,
 ): Promise<void> {
-  const table = { topicId: topic.id, store: tableSettingsOf(topic.settings)?.to ?? NO_TABLE };
+  const store = tableSettingsOf(topic.settings)?.to;
   const readEnds = (): Promise<LogEnds> => readLogEnds(context, context.storage.topicById(topic.id) ?? topic);
-  let ends = await readEnds();
-  for (let passes = 0; passes < MAX_PASSES && (await obstacleOf(context, topic, table, ends)); passes++) {
-    await catchUp(context, writers, table, ends);
-    ends = await readEnds();
+  const finish = async (tables: readonly TableKey[], ends: LogEnds): Promise<void> => {
+    for (const table of tables)
+      if (missedAt(context, table, ends) > 0)
+        await context.rows.update(keyOf(table), (row) => ({ ...row, rangesAtDeletion: rangesOf(ends) }));
+    await remove();
+    for (const table of tables) await recordRest(context, topic, table, ends);
+  };
+  if (store === undefined) {
+    const stopped = [...context.rows.headsByTopic(topic.name)].filter(
+      (head) => head.topicId === topic.id && !head.isDropping,
+    );
+    return await (stopped.length === 0 ? remove() : fence.during(topic, async () => finish(stopped, await readEnds())));
   }
-  if (missedAt(context, table, ends) > 0)
-    await context.rows.update(keyOf(table), (row) => ({ ...row, rangesAtDeletion: rangesOf(ends) }));
-  await remove();
-  await recordRest(context, topic, table, ends);
+  const table = { topicId: topic.id, store };
+  // producers continue until the table has shown that it can catch up
+  await catchUp(context, writers, table, await readEnds(), 'stable');
+  await fence.during(topic, async () => {
+    let ends = await readEnds();
+    for (let passes = 0; passes < MAX_PASSES && (await obstacleOf(context, topic, table, ends)); passes++) {
+      await catchUp(context, writers, table, ends, 'committed');
+      ends = await readEnds();
+    }
+    await finish([table], ends);
+  });
 }
 
 /** Why a deletion could cost the table committed records. */
@@ -69,7 +86,13 @@ export function lagOf({ rows }: TableContext, table: TableKey, ends: LogEnds): n
  * This node copies even if another one writes the table. That is safe, and needs nothing from the other node.
  * It returns early if the topic no longer writes to the table.
  */
-async function catchUp(context: TableContext, writers: Writers, table: TableKey, target: LogEnds): Promise<void> {
+async function catchUp(
+  context: TableContext,
+  writers: Writers,
+  table: TableKey,
+  target: LogEnds,
+  extent: 'stable' | 'committed',
+): Promise<void> {
   const { storage, clock, signal } = context;
   const writer = writers.writerOf(table);
   let [ends, lastLag, advancedAt] = [target, -1, 0];
@@ -79,7 +102,8 @@ async function catchUp(context: TableContext, writers: Writers, table: TableKey,
     if (source === undefined) return;
     if (ends.failure !== undefined) ends = await readLogEnds(context, source.topic, ends);
     const lag = lagOf(context, table, ends);
-    const obstacle = await obstacleOf(context, source.topic, table, ends);
+    const isDone = extent === 'stable' && lag === 0 && ends.failure === undefined;
+    const obstacle = isDone ? undefined : await obstacleOf(context, source.topic, table, ends);
     if (obstacle === undefined && !writer.isPublishing) return;
     const [now, { activity }] = [clock.monotonic(), writer];
     if (lag !== lastLag) [lastLag, advancedAt, activeAt] = [lag, now, now];
@@ -89,7 +113,7 @@ async function catchUp(context: TableContext, writers: Writers, table: TableKey,
       const { name } = source.topic;
       throw new StorageError(
         'BACKPRESSURE',
-        `topic ${name} was not deleted, because its table cannot catch up: ${writer.problem ?? obstacle}`,
+        `topic ${name} was not deleted, because its table cannot catch up: ${obstacle}${writer.problem ? `; ${writer.problem}` : ''}`,
         {
           hint: `Try again later. To give up those rows, first run: robust-server topic alter ${name} --table-to none`,
         },

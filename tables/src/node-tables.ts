@@ -82,8 +82,7 @@ export class NodeTables implements Tables {
       .get(Holds)
       ?.register(TABLE_HOLD, {
         beforeCreate: (name) => reuse.prepare(name),
-        deleteWhenRead: (topic, remove) =>
-          fence.during(topic, () => deleteWhenCopied(this.#context, this.#writers, topic, remove)),
+        deleteWhenRead: (topic, remove) => deleteWhenCopied(this.#context, this.#writers, fence, topic, remove),
         from: ({ id, settings }, shard) => {
           const head = rows.head(keyOf({ topicId: id, store: tableSettingsOf(settings)?.to ?? NO_TABLE }));
           return head?.isDropping ? 0 : (head?.next[shard] ?? 0);

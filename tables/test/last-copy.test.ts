@@ -53,6 +53,32 @@ test.each([
   expect(await removeWithin(21_000)).toEqual(['a', 'b', 'c']);
 });
 
+test.each([hang, fail])('a topic accepts records while its deletion waits for the store (%#)', async (fault) => {
+  const { store, clock, append, remove } = await withBacklog();
+  store.before = fault;
+  const waiting = remove();
+  for (let seconds = 0; seconds < 22; seconds++) await clock.advance(1000).then(() => append('t', ['more']));
+  expect(await waiting).toBe('BACKPRESSURE');
+});
+
+test('a topic accepts records as soon as the last of its deletions is refused', async () => {
+  const { clock, append, remove, removeWithin } = await withBacklog();
+  await append('t', ['open'], transactionOf(1));
+  await append('t', ['d']);
+  clock.timer(5500, remove);
+  expect(await removeWithin(21_000)).toBe('BACKPRESSURE');
+  await expect(append('t', ['e'])).rejects.toThrow('being deleted');
+  await clock.advance(5000);
+  expect(await append('t', ['e'])).toMatchObject({ base: 5 });
+});
+
+test('a deletion counts the records that a stopped table lacks', async () => {
+  const { storage, tables, removeWithin } = await withBacklog();
+  await storage.alterTopic('t', { table: { to: 'none' } });
+  expect(await removeWithin(1000)).toEqual(['a']);
+  expect(await countsOf(tables)).toEqual({ offsets: 3, rows: 1, missed: 2 });
+});
+
 test('a topic with an unreadable shard can be deleted once its table is stopped', async () => {
   const { storage, removeWithin } = await withBacklog();
   vi.spyOn(storage.shard(storage.topic('t'), 0), 'offsets').mockImplementation(fail);

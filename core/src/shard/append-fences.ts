@@ -16,8 +16,8 @@ export class AppendFences {
   permanent: StorageError | undefined;
   readonly #clock: Clock;
   readonly #appending: Iterable<AppendingLog>;
-  /** The monotonic time at which each fence expires, by topic id. */
-  readonly #until = new Map<string, number>();
+  /** The monotonic time at which each fence expires, by topic id and holder. */
+  readonly #until = new Map<string, Map<string, number>>();
 
   constructor(clock: Clock, appending: Iterable<AppendingLog>) {
     this.#clock = clock;
@@ -25,11 +25,12 @@ export class AppendFences {
   }
 
   /** @returns whether the appends that were already admitted have settled in time */
-  async fence(topicId: string, leaseMs: number): Promise<boolean> {
+  async fence(topicId: string, leaseMs: number, holder: string): Promise<boolean> {
     const clock = this.#clock;
     const now = clock.monotonic();
-    for (const [id, until] of this.#until) if (until <= now) this.#until.delete(id);
-    this.#until.set(topicId, now + leaseMs);
+    for (const [id, holders] of this.#until)
+      for (const [each, until] of holders) if (until <= now) this.release(id, each);
+    this.#until.set(topicId, (this.#until.get(topicId) ?? new Map()).set(holder, now + leaseMs));
     while ([...this.#appending].some(({ topic, heldBytes }) => topic.id === topicId && heldBytes > 0)) {
       if (clock.monotonic() - now >= DRAIN_TIMEOUT_MS) return false;
       await sleep({ clock }, POLL_INTERVAL_MS);
@@ -37,10 +38,15 @@ export class AppendFences {
     return true;
   }
 
+  release(topicId: string, holder: string): void {
+    const holders = this.#until.get(topicId);
+    if (holders?.delete(holder) && holders.size === 0) this.#until.delete(topicId);
+  }
+
   /** The error is retryable, since the deletion may still fail. */
   refusal(topicId: string): StorageError | undefined {
-    const until = this.#until.get(topicId);
-    if (until === undefined || until <= this.#clock.monotonic()) return this.permanent;
+    const holders = this.#until.get(topicId);
+    if (holders === undefined || Math.max(...holders.values()) <= this.#clock.monotonic()) return this.permanent;
     return new StorageError(
       'NODE_DOWN',
       'the topic is being deleted or its node is stopping, so it accepts no more records',

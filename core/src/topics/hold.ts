@@ -32,7 +32,7 @@ export interface HoldOwner {
   from(topic: Topic, shard: number): number;
   /** Runs before any topic is created, since the reader may still use the name for an earlier topic. */
   beforeCreate(name: string): Promise<void>;
-  /** Calls `remove`, which deletes a held topic, once the reader has caught up. Rejects if it cannot. */
+  /** Calls `remove`, which deletes a topic, once the reader has caught up. Rejects if it cannot. */
   deleteWhenRead(topic: Topic, remove: () => Promise<void>): Promise<void>;
 }
 
@@ -71,10 +71,9 @@ export class Holds {
     return this.#owners.values();
   }
 
-  /** Calls `remove` once the owners of the topic's holds agree. */
+  /** Calls `remove` once all owners agree. Those that no longer hold the topic may have to record what they missed. */
   deleteWhenRead(topic: Topic, remove: () => Promise<void>, options: DeleteOptions): Promise<void> {
-    const owners =
-      options?.waitForTable === false ? [] : this.on(topic).flatMap((hold) => this.#owners.get(hold.id) ?? []);
+    const owners = options?.waitForTable === false ? [] : [...this.owners()];
     return owners.reduce((next, owner) => () => owner.deleteWhenRead(topic, next), remove)();
   }
 }

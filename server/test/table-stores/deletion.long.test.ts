@@ -1,4 +1,5 @@
 import { rename, rm, writeFile } from 'node:fs/promises';
+import { encodeBatch } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { Kafka, logLevel } from 'kafkajs';
 import { expect, test } from 'vitest';
@@ -15,9 +16,12 @@ const sets = ['brokers.amqp.port=0', 'brokers.rocketmq.port=0', 'brokers.rocketm
 /** Each creates the topic `t`, and returns a function that deletes it. */
 const CLIENTS = {
   async Kafka(node) {
-    const admin = new Kafka({ brokers: [`127.0.0.1:${portOf(node, 'kafka')}`], logLevel: logLevel.NOTHING }).admin();
-    await admin.createTopics({ topics: [{ topic: 't' }] });
-    return () => admin.deleteTopics({ topics: ['t'], timeout: 30_000 }).finally(() => admin.disconnect());
+    const kafka = new Kafka({ brokers: [`127.0.0.1:${portOf(node, 'kafka')}`], logLevel: logLevel.NOTHING });
+    await run(node, 'topic create t');
+    return (timeout = 30_000) => {
+      const admin = kafka.admin({ retry: { retries: 0 } });
+      return admin.deleteTopics({ topics: ['t'], timeout }).finally(() => admin.disconnect());
+    };
   },
   async AMQP(node) {
     const channel = await channelOn(node);
@@ -43,26 +47,81 @@ test.each(Object.keys(CLIENTS))('a deletion through %s lets the table catch up',
   }),
 );
 
-test.each(['Kafka', 'AMQP'])(
-  'a deletion through %s fails while the store does, and loses no row',
-  (protocol) =>
+/** Leaves the topic's table with one of three records. @returns a function that ends the outage */
+async function breakTable(node, topic: string) {
+  await append(node, topic, ['a']);
+  await run(node, `topic alter ${topic} --table-every 1h`);
+  await expect.poll(() => get(node, `tables/${topic}`), POLL).toMatchObject({ rows: 1 });
+  const data = `${(await get(node, `tables/${topic}`)).location}/data`;
+  await rename(data, `${data}.away`);
+  await writeFile(data, '');
+  await append(node, topic, ['b', 'c']);
+  return () => rm(data).then(() => rename(`${data}.away`, data));
+}
+
+test('DeleteTopics times out while the store fails, and loses no row', { timeout: 120_000 }, () =>
+  withNode({ sets }, async (node) => {
+    const remove = await CLIENTS.Kafka(node);
+    const heal = await breakTable(node, 't');
+    const answered: number[] = [];
+    const timesOut = async (timeout: number) => {
+      await expect(remove(timeout)).rejects.toThrow('timed out');
+      answered.push(timeout);
+    };
+    const long = timesOut(30_000);
+    await timesOut(500);
+    await append(node, 't', ['d']);
+    expect(answered).toEqual([500]);
+    await long;
+    await heal();
+    await run(node, 'topic delete t');
+    expect(await tablesOf(node)).toMatchObject([{ state: 'kept', rows: 4 }]);
+  }),
+);
+
+test(
+  'a queue that is deleted while the store fails leaves its topic, and starts empty again',
+  { timeout: 120_000 },
+  () =>
     withNode({ sets }, async (node) => {
-      const remove = await CLIENTS[protocol](node);
-      await append(node, 't', ['a']);
-      await run(node, 'topic alter t --table-every 1h');
-      const data = `${(await tableWith(node, 1)).location}/data`;
-      await rename(data, `${data}.away`);
-      await writeFile(data, '');
-      await append(node, 't', ['b', 'c']);
-      await expect(remove()).rejects.toThrow();
-      await rm(data);
-      await rename(`${data}.away`, data);
-      // the deletion of a queue is completed in the background, or by its next declaration
-      if (protocol === 'AMQP') await CLIENTS.AMQP(node);
-      else await run(node, 'topic delete t');
-      expect(await tablesOf(node)).toMatchObject([{ state: 'kept', rows: 3 }]);
+      const stream = { 'x-queue-type': 'stream' };
+      const check = async (name: string, before: object, after: object) => {
+        const channel = await channelOn(node);
+        await channel.assertQueue(name, { arguments: before });
+        const heal = await breakTable(node, name);
+        await channel.deleteQueue(name);
+        await append(node, name, ['between']);
+        expect(await channel.assertQueue(name, { arguments: after })).toMatchObject({ messageCount: 0 });
+        channel.sendToQueue(name, Buffer.from('new'));
+        await channel.prefetch(1);
+        const options = { arguments: after === stream ? { 'x-stream-offset': 'first' } : {} };
+        const first = new Promise((resolve) => channel.consume(name, (got) => resolve(`${got?.content}`), options));
+        expect(await first).toBe('new');
+        await channel.hangUp();
+        await heal();
+        await node.storage.deleteTopic(name);
+        expect(await get(node, `tables/${name}`)).toMatchObject({ state: 'kept', rows: 5, missed: 0 });
+      };
+      await Promise.all([check('q', {}, {}), check('p', {}, { 'x-max-priority': 2 }), check('s', stream, stream)]);
     }),
-  120_000,
+);
+
+test('after a refused deletion, another node accepts records at once', { timeout: 120_000 }, () =>
+  withNodes(new MemoryMeta(), async ({ start }) => {
+    const nodes = [await start(1, 'tables.dir=./shared'), await start(2, 'tables.dir=./shared')];
+    await run(nodes[0], 'pub t one');
+    await run(nodes[0], 'topic alter t --table-every 1h');
+    for (const node of nodes) await tableWith(node, 1);
+    const topic = nodes[0].storage.topic('t');
+    const [owner, other] = nodes[0].storage.ownerOf(topic, 0).node === 1 ? nodes : nodes.toReversed();
+    const open = { producer: { id: 1, epoch: 0, sequence: 0 }, transactional: true };
+    await owner.storage
+      .shard(topic, 0)
+      .append([encodeBatch([{ timestamp: Date.now(), key: null, value: null }], open)]);
+    await append(owner, 't', ['blocked']);
+    await expect(other.storage.deleteTopic('t')).rejects.toThrow('open transaction');
+    await append(owner, 't', ['more']);
+  }),
 );
 
 test("a deletion on another node than the shard's owner copies every acknowledged record", () =>

@@ -21,6 +21,7 @@ import type { LogWriter } from './log-writer.ts';
 import { readLog } from './read-log.ts';
 import { Arguments, ageOf, textIn } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
+import { streamStartOf } from './topic-claim.ts';
 
 const OFFSET_ARGUMENT = 'x-stream-offset';
 const READ_BYTES = 256 * 1024;
@@ -58,7 +59,7 @@ export class Stream implements QueueServer {
     this.#scanning ??= this.#scan(offsets);
     await settlesWithin(this.#shared.clock, SCAN_WAIT_MS, this.#scanning);
     const stable = { ...offsets, committed: offsets.lastStable };
-    const messages = lagFrom(0, stable) - countHidden(this.#hidden, 0, stable);
+    const messages = lagFrom(this.#first, stable) - countHidden(this.#hidden, this.#first, stable);
     const totals = { ...this.counters, published: offsets.lastStable };
     return { messages, unacknowledged: 0, consumers: this.consumers, totals };
   }
@@ -80,7 +81,7 @@ export class Stream implements QueueServer {
   async consume(consumer: Consumer): Promise<Subscription> {
     if (consumer.hasPrefetch === false)
       throw new AmqpError('PRECONDITION_FAILED', `consumer prefetch count is not set for stream ${this.#where}`);
-    const from = await this.#startOf(consumer);
+    const from = Math.max(await this.#startOf(consumer), this.#first);
     const abort = new AbortController();
     let wake: (() => void) | undefined;
     const waitForCredit = (): Promise<void> =>
@@ -105,8 +106,12 @@ export class Stream implements QueueServer {
   }
 
   async #scan(offsets: ShardOffsets): Promise<void> {
-    this.#hidden = await findHidden(this.shard, 0, offsets, this.#hidden).catch(() => this.#hidden);
+    this.#hidden = await findHidden(this.shard, this.#first, offsets, this.#hidden).catch(() => this.#hidden);
     this.#scanning = undefined;
+  }
+
+  get #first(): number {
+    return streamStartOf(this.#shared.storage.topicById(this.shard.topic.id));
   }
 
   get #where(): string {

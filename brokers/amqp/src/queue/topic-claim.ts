@@ -9,10 +9,13 @@ import type { QueueIdentity } from '../model/stored-queue.ts';
 import { NEVER, type QueueRules, refusesWhenFull } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 
-/** Set on a topic that was created for a queue. The value is the queue's id. */
+/** Set on a topic that was created for a queue. The value is the queue's id, or {@link DELETED_QUEUE}. */
 export const CREATED_FOR_ANNOTATION = 'amqp.queue';
 /** Set on a topic that took the name of a queue with a separate topic, so that the queue can be declared again. */
 export const LEAVES_QUEUE_ANNOTATION = 'amqp.leaves-name';
+const DELETED_QUEUE = 'deleted';
+/** On the topic of a deleted queue: the offset at which a later stream begins. */
+const STREAM_START_ANNOTATION = 'amqp.stream-start';
 const GUARDED_ANNOTATION = 'robust.guarded';
 const LARGE_MESSAGES_ANNOTATION = 'robust.large-messages';
 /** Set while the queue's retention replaces the topic's. The value holds the settings to restore. */
@@ -130,6 +133,25 @@ export async function release(storage: StorageAdapter, topic: Topic, spec: Queue
   await removeClaim(storage, topic, retention);
 }
 
+/** Lets a topic outlive the queue that it was created for. Later queues do not own it, so they never delete it. */
+export async function disown(storage: StorageAdapter, topic: Topic): Promise<void> {
+  const isUnlimited = LIMITS.every((limit) => topic.settings.retention[limit] < 0);
+  const retention = isUnlimited ? { ms: null, bytes: null } : {};
+  await removeClaim(storage, topic, retention, { [CREATED_FOR_ANNOTATION]: DELETED_QUEUE });
+}
+
+/** Prepares a disowned topic for a new queue, which may have other arguments. Returns any other topic unchanged. */
+export async function reuse(storage: StorageAdapter, topic: Topic, { maxPriority }: QueueRules): Promise<Topic> {
+  if (topic.annotations?.[CREATED_FOR_ANNOTATION] !== DELETED_QUEUE || holdOn(topic) !== undefined) return topic;
+  const { committed } = await storage.shard(topic, 0).offsets();
+  const annotations = { [STREAM_START_ANNOTATION]: String(committed) };
+  return await storage.alterTopic(topic.name, { shards: Math.max(topic.shards, maxPriority + 1), annotations });
+}
+
+export function streamStartOf(topic: Topic | undefined): number {
+  return Number(topic?.annotations?.[STREAM_START_ANNOTATION] ?? 0);
+}
+
 /** The id of this broker's queue that claims the topic, unless the topic was created for that queue. */
 export function claimantOf(topic: Topic, broker: string): string | undefined {
   return topic.annotations?.[BROKER_ANNOTATION] === broker ? holdOn(topic)?.id : undefined;
@@ -145,8 +167,14 @@ export async function releaseAbandoned(storage: StorageAdapter, topic: Topic, qu
   await removeClaim(storage, topic, retentionToRestore(topic, queueId, hold.retention ?? UNLIMITED));
 }
 
-async function removeClaim(storage: StorageAdapter, topic: Topic, retention: Retention): Promise<void> {
+async function removeClaim(
+  storage: StorageAdapter,
+  topic: Topic,
+  retention: Retention,
+  more?: Annotations,
+): Promise<void> {
   const annotations = {
+    ...more,
     [GUARDED_ANNOTATION]: null,
     [MAX_PRIORITY_ANNOTATION]: null,
     [SUSPENDED_RETENTION_ANNOTATION]: null,

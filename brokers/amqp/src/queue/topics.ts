@@ -23,11 +23,13 @@ import {
   CREATED_FOR_ANNOTATION,
   claim,
   claimOf,
+  disown,
   isCreatedFor,
   LEAVES_QUEUE_ANNOTATION,
   release,
   restoredStarts,
   retentionOf,
+  reuse,
 } from './topic-claim.ts';
 
 /** Prefix of derived topic names. No other queue's topic starts with it. */
@@ -71,7 +73,8 @@ export async function createTopic(shared: QueueServices, spec: QueueSpec): Promi
   const { storage } = shared;
   const { identity, rules } = spec;
   const name = topicOfQueue(identity);
-  const topic = storage.topic(name) ?? (await makeTopic(storage, name, overridesOf(spec)));
+  const found = storage.topic(name) ?? (await makeTopic(storage, name, overridesOf(spec)));
+  const topic = await reuse(storage, found, rules);
   if (isCreatedFor(topic, identity)) return;
   const mirrored = mirrorRefusal(topic);
   if (mirrored !== undefined) throw new AmqpError('PRECONDITION_FAILED', messageWithHint(mirrored));
@@ -105,7 +108,7 @@ export async function destroyTopic(shared: QueueServices, identity: QueueIdentit
   const { storage } = shared;
   const topic = storage.topic(topicOfQueue(identity));
   try {
-    if (topic && isCreatedFor(topic, identity)) await storage.deleteTopic(topic.name);
+    if (topic && isCreatedFor(topic, identity)) await deleteOrDisown(shared, topic);
     else if (topic) await release(storage, topic, { identity, rules: rulesOf(identity) });
     const namesake = identity.separateTopic && storage.topic(identity.name);
     if (namesake && !leavesQueueName(namesake))
@@ -117,6 +120,18 @@ export async function destroyTopic(shared: QueueServices, identity: QueueIdentit
 
 export function leavesQueueName(topic: Topic | undefined): boolean {
   return topic?.annotations?.[LEAVES_QUEUE_ANNOTATION] !== undefined && holdOn(topic) === undefined;
+}
+
+/** The queue is already gone. Deleting its topic later would take the records that other protocols add meanwhile. */
+async function deleteOrDisown({ storage, logger }: QueueServices, { id, name }: Topic): Promise<void> {
+  try {
+    await storage.deleteTopic(name);
+  } catch (err) {
+    const topic = storage.topicById(id);
+    if (topic === undefined || !isStorageError(err, 'BACKPRESSURE')) throw err;
+    await disown(storage, topic);
+    logger.warn({ err, topic: name }, 'the topic of a deleted AMQP queue is kept, because its table cannot catch up');
+  }
 }
 
 function tag(text: string): string {

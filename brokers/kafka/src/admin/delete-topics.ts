@@ -1,3 +1,5 @@
+import { isStorageError } from '@robustmq/core';
+import { settlesWithin, tableSettingsOf } from '@robustmq/core/internal';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { isFailure, topicFor } from '../api/partition.ts';
@@ -17,10 +19,11 @@ export const deleteTopics: Api = defineApi(deleteTopicsSchema, async (request, c
   const unique = new Map(refs.map((ref) => [`${ref.name} ${ref.topicId}`, ref]));
   const kept = new Set(unique.values());
   const duplicates = new Set(refs.filter((ref) => !kept.has(ref)).map((ref) => `${ref.name} ${ref.topicId}`));
+  const deadline = request.timeoutMs > 0 ? context.services.clock.monotonic() + request.timeoutMs : undefined;
   const answer = ([id, ref]: [string, TopicRef]) => {
     const invalidReason = duplicates.has(id) ? 'the topic is named twice' : validateTopicRef(ref);
     return invalidReason === undefined
-      ? remove(ref, context)
+      ? remove(ref, context, deadline)
       : errorResult(ref, failure('INVALID_REQUEST', invalidReason), context);
   };
   return { responses: await context.pace.map([...unique], answer, MAX_CONCURRENT_CHANGES) };
@@ -31,17 +34,25 @@ function validateTopicRef({ name, topicId }: TopicRef): string | undefined {
   return typeof name === 'string' ? 'specify a topic name or a topic id, not both' : undefined;
 }
 
-async function remove(ref: TopicRef, context: RequestContext) {
+async function remove(ref: TopicRef, context: RequestContext, deadline: number | undefined) {
   const { services, principal, logger } = context;
   const topic = topicFor(context, 'delete', ref);
   if (isFailure(topic)) return errorResult(ref, topic, context);
   if (topic.internal)
     return errorResult(ref, failure('INVALID_TOPIC_EXCEPTION', 'an internal topic cannot be deleted'), context);
   try {
-    await services.storage.deleteTopic(topic.name);
-    reportChange(context, 'delete', { type: 'topic', name: topic.name }, 'DeleteTopics');
+    const { storage, clock } = services;
+    const deleted = storage
+      .deleteTopic(topic.name)
+      .then(() => reportChange(context, 'delete', { type: 'topic', name: topic.name }, 'DeleteTopics'));
+    // as in Kafka, a timeout does not cancel a deletion that has begun
+    if (deadline === undefined || tableSettingsOf(topic.settings) === undefined) await deleted;
+    else if (!(await settlesWithin(clock, Math.max(0, deadline - clock.monotonic()), deleted)))
+      return errorResult(ref, failure('REQUEST_TIMED_OUT', 'the deletion is still waiting for the table'), context);
   } catch (error) {
-    return errorResult(ref, failureOf(error, logger), context);
+    const failed = failureOf(error, logger);
+    const isStalled = isStorageError(error, 'BACKPRESSURE');
+    return errorResult(ref, isStalled ? failure('REQUEST_TIMED_OUT', failed.message) : failed, context);
   }
   return { name: clientName(principal, topic) ?? null, topicId: topic.id, errorCode: ERRORS.NONE };
 }

@@ -61,6 +61,7 @@ export function holdTopicChanges(common: CommonContext, { holds }: InternalStora
       await successor()?.beforeCreate(name);
     },
     async deleteWhenRead(topic, remove) {
+      if (tableSettingsOf(topic.settings) === undefined) return await remove();
       const { opening, signal } = await waitForStart();
       await settlesWithin(common.clock, DELETION_WAIT_MS, opening);
       signal.throwIfAborted();
