@@ -138,6 +138,8 @@ export class LogCopy {
       ...(await draft.finish('append')),
       ...progress,
       undatedUntil,
+      // another retention may have admitted older rows
+      expiredBefore: base.expiredBefore === this.#plan.firstKeptDay ? base.expiredBefore : undefined,
       committedAt: clock.wall(),
       isCompactionDue,
       backfill,

@@ -30,10 +30,14 @@ test('a retention that is set later counts from the copy if timestamps are unset
   await start();
   await clock.advance(2000);
   const retain = async (days) => {
-    await storage.alterTopic('t', { table: { every: 1000, retention: days * DAY_MS } });
+    await storage.alterTopic('t', { table: { every: 1000, retention: days && days * DAY_MS } });
     await clock.advance(3000);
     return store.values('t');
   };
+  expect(await retain(7)).toEqual(['unset', 'seconds', 'recent']);
+  await retain(null);
+  await append('t', ['late'], { timestamps: [now - 30 * DAY_MS] });
+  expect(await retain(null)).toContain('late');
   expect(await retain(7)).toEqual(['unset', 'seconds', 'recent']);
   const { requests } = store;
   await clock.advance(3000);
