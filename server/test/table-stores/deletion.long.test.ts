@@ -90,6 +90,7 @@ test(
         await channel.assertQueue(name, { arguments: before });
         const heal = await breakTable(node, name);
         await channel.deleteQueue(name);
+        expect.soft(node.storage.topic(name).settings.retention.ms).not.toBe(3_600_000);
         await append(node, name, ['between']);
         expect(await channel.assertQueue(name, { arguments: after })).toMatchObject({ messageCount: 0 });
         channel.sendToQueue(name, Buffer.from('new'));
@@ -102,7 +103,25 @@ test(
         await node.storage.deleteTopic(name);
         expect(await get(node, `tables/${name}`)).toMatchObject({ state: 'kept', rows: 5, missed: 0 });
       };
-      await Promise.all([check('q', {}, {}), check('p', {}, { 'x-max-priority': 2 }), check('s', stream, stream)]);
+      const priorities = { 'x-max-priority': 2 };
+      const checkAutoDelete = async () => {
+        const channel = await channelOn(node);
+        await channel.assertQueue('auto', { autoDelete: true, arguments: priorities });
+        const heal = await breakTable(node, 'auto');
+        const { annotations } = node.storage.topic('auto');
+        await channel.cancel((await channel.consume('auto', () => {})).consumerTag);
+        // cancel-ok has arrived while the topic's deletion is still waiting
+        expect.soft(node.storage.topic('auto').annotations['amqp.queue']).toBe(annotations['amqp.queue']);
+        await expect(channel.checkQueue('auto')).rejects.toThrow('NOT_FOUND');
+        await expect((await channelOn(node)).assertQueue('auto', { arguments: stream })).rejects.toThrow('3 shards');
+        await heal();
+      };
+      await Promise.all([
+        check('q', {}, {}),
+        check('p', {}, priorities),
+        check('s', { ...stream, 'x-max-age': '1h' }, stream),
+        checkAutoDelete(),
+      ]);
     }),
 );
 

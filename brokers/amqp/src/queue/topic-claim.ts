@@ -5,6 +5,7 @@
 import { MAX_PRIORITY_ANNOTATION } from '@robustmq/broker-common/internal';
 import { lagFrom, type StorageAdapter, type Topic, type TopicOverrides, type TopicSettings } from '@robustmq/core';
 import { holdAnnotations, holdOn } from '@robustmq/core/internal';
+import { AmqpError } from '../errors.ts';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import { NEVER, type QueueRules, refusesWhenFull } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
@@ -135,14 +136,20 @@ export async function release(storage: StorageAdapter, topic: Topic, spec: Queue
 
 /** Lets a topic outlive the queue that it was created for. Later queues do not own it, so they never delete it. */
 export async function disown(storage: StorageAdapter, topic: Topic): Promise<void> {
-  const isUnlimited = LIMITS.every((limit) => topic.settings.retention[limit] < 0);
-  const retention = isUnlimited ? { ms: null, bytes: null } : {};
+  const needed = holdOn(topic)?.retention ?? UNLIMITED;
+  const isSetByQueue = LIMITS.every((limit) => topic.settings.retention[limit] === needed[limit]);
+  const retention = isSetByQueue ? { ms: null, bytes: null } : {};
   await removeClaim(storage, topic, retention, { [CREATED_FOR_ANNOTATION]: DELETED_QUEUE });
 }
 
 /** Prepares a disowned topic for a new queue, which may have other arguments. Returns any other topic unchanged. */
-export async function reuse(storage: StorageAdapter, topic: Topic, { maxPriority }: QueueRules): Promise<Topic> {
+export async function reuse(storage: StorageAdapter, topic: Topic, { type, maxPriority }: QueueRules): Promise<Topic> {
   if (topic.annotations?.[CREATED_FOR_ANNOTATION] !== DELETED_QUEUE || holdOn(topic) !== undefined) return topic;
+  if (type === 'stream' && topic.shards > 1)
+    throw new AmqpError(
+      'PRECONDITION_FAILED',
+      `a deleted queue left the topic ${topic.name} with ${topic.shards} shards, but a stream reads only one: delete the topic first`,
+    );
   const { committed } = await storage.shard(topic, 0).offsets();
   const annotations = { [STREAM_START_ANNOTATION]: String(committed) };
   return await storage.alterTopic(topic.name, { shards: Math.max(topic.shards, maxPriority + 1), annotations });

@@ -48,6 +48,8 @@ export interface KnownQueue {
   /** The topic that holds the messages, unless they are in memory. */
   readonly topicName: string;
   readonly resource: AmqpResource;
+  /** Among queues of one name, the highest rank has the name. */
+  readonly rank: number;
   /** When this node last enqueued a batch of a wide fanout, in monotonic ms. */
   lastBatchAt?: number;
 }
@@ -92,7 +94,6 @@ export function isPredeclared(exchange: string): boolean {
  */
 export class Catalog {
   readonly #store: CatalogStore;
-  readonly #node: number;
   /** Includes virtual hosts of which only the contents have arrived so far. */
   readonly #hosts = new Map<string, KnownHost>();
   readonly #hostNames = new Set([DEFAULT_HOST]);
@@ -108,14 +109,17 @@ export class Catalog {
   readonly #byDestination = new SetMap<KnownBinding>();
   readonly #routers = new Map<string, Router>();
 
-  constructor(store: CatalogStore, node: number) {
+  constructor(store: CatalogStore) {
     this.#store = store;
-    this.#node = node;
   }
 
   /** The number of entries of all kinds. */
   get size(): number {
     return this.#entries.size;
+  }
+
+  get shadowed(): ReadonlySet<KnownQueue> {
+    return this.#shadowed;
   }
 
   host(name: string): KnownHost | undefined {
@@ -193,12 +197,8 @@ export class Catalog {
     return this.#routers.get(id);
   }
 
-  /**
-   * After a policy has changed, the caller runs {@link reapplyPolicies}.
-   * @param isResent the entry is part of a node's full state, so it may be older than the known entries
-   * @returns the previous entry
-   */
-  set(key: string, entry: Entry | undefined, isResent = false): Entry | undefined {
+  /** After a policy has changed, the caller runs {@link reapplyPolicies}. @returns the previous entry */
+  set(key: string, entry: Entry | undefined): Entry | undefined {
     const before = this.#entries.get(key);
     if (before !== undefined && JSON.stringify(before) === JSON.stringify(entry)) return before;
     const known = entry?.kind === 'queue' ? this.#byId.get(entry.id) : undefined;
@@ -209,11 +209,11 @@ export class Catalog {
       return before;
     }
     if (before !== undefined) this.#remove(key, before);
-    if (entry !== undefined) this.#add(key, entry, isResent);
+    if (entry !== undefined) this.#add(key, entry);
     return before;
   }
 
-  #add(key: string, entry: Entry, isResent: boolean): void {
+  #add(key: string, entry: Entry): void {
     this.#entries.set(key, entry);
     const host = this.#contentsOf(entry.vhost);
     if (entry.kind === 'vhost') this.#hostNames.add(entry.vhost);
@@ -222,7 +222,7 @@ export class Catalog {
     else if (entry.kind === 'ttl-history') this.#updateTtlHistory(entry.queue);
     else if (entry.kind === 'exchange') this.#addExchange(host, entry);
     else if (entry.kind === 'binding') this.#addBinding({ ...entry, key, arguments: loadTable(entry.arguments) });
-    else if (entry.unfinished === undefined) this.#addQueue(host, entry, isResent);
+    else if (entry.unfinished === undefined) this.#addQueue(host, entry);
   }
 
   #remove(key: string, entry: Entry): void {
@@ -282,7 +282,7 @@ export class Catalog {
     this.#byId.set(entry.id, exchange);
   }
 
-  #addQueue(host: KnownHost, entry: QueueEntry, isResent: boolean): void {
+  #addQueue(host: KnownHost, entry: QueueEntry): void {
     const { id, name, vhost } = entry;
     const tables = tablesOf(entry);
     const applied = applyPolicies(host, { ...entry, ...tables });
@@ -290,15 +290,30 @@ export class Catalog {
     const resource = this.resourceOf(vhost, 'queue', name);
     const queue = this.#store.open(identity);
     const topicName = entry.separateTopic ?? resource.name;
-    const known: KnownQueue = { kind: 'queue', id, name, ...tables, applied, identity, resource, queue, topicName };
+    const known: KnownQueue = {
+      kind: 'queue',
+      id,
+      name,
+      rank: rankOf(entry),
+      ...tables,
+      applied,
+      identity,
+      resource,
+      queue,
+      topicName,
+    };
     this.#byId.set(id, known);
     this.#updateTtlHistory(id);
-    const other = host.queues.get(name);
-    const isOnOtherNode = (other?.identity.node ?? this.#node) !== this.#node;
-    // the declarer has already dropped that in-memory queue, because its node is down
-    const takesName = other === undefined || (isOnOtherNode && !isResent);
-    if (other !== undefined) this.#shadowed.add(takesName ? other : known);
-    if (takesName) host.queues.set(name, known);
+    this.#assignName(host, known);
+  }
+
+  /** The result does not depend on the order of arrival, so all nodes agree. */
+  #assignName(host: KnownHost, known: KnownQueue): void {
+    const other = host.queues.get(known.name);
+    const wins = other === undefined || (known.rank === other.rank ? known.id > other.id : known.rank > other.rank);
+    this.#shadowed.delete(known);
+    if (other !== undefined) this.#shadowed.add(wins ? other : known);
+    if (wins) host.queues.set(known.name, known);
   }
 
   #updateTtlHistory(id: string): void {
@@ -313,10 +328,8 @@ export class Catalog {
     this.#byId.delete(id);
     if (!this.#shadowed.delete(known)) {
       host.queues.delete(known.name);
-      const next = [...this.#shadowed].find(
-        ({ name, identity }) => name === known.name && identity.vhost === host.name,
-      );
-      if (next !== undefined && this.#shadowed.delete(next)) host.queues.set(next.name, next);
+      for (const next of [...this.#shadowed])
+        if (next.name === known.name && next.identity.vhost === host.name) this.#assignName(host, next);
     }
     known.queue.close();
   }
@@ -361,6 +374,11 @@ function identityOf(entry: QueueEntry, { effective, hasPolicyRoute }: AppliedPol
     separateTopic: entry.separateTopic,
     topicAnnotations: entry.topicAnnotations,
   };
+}
+
+/** Topic-backed queues rank first, then those of earlier releases, which never give up a name, then the newest. */
+function rankOf({ node, declaredAt = Number.MAX_VALUE }: QueueEntry): number {
+  return node === undefined ? Infinity : declaredAt;
 }
 
 function isSameExceptUser(a: Entry, b: Entry): boolean {

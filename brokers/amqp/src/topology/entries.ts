@@ -51,6 +51,8 @@ export interface QueueEntry extends DeclaredEntry, TopicChoice {
   readonly exclusive: boolean;
   /** The node that holds the queue in memory. */
   readonly node?: number;
+  /** When an in-memory queue was declared, in wall ms. Releases up to 0.1.1 do not set it. */
+  readonly declaredAt?: number;
   /** The user who set up the queue's dead-letter route. */
   readonly deadLetterUser?: StoredPrincipal;
   /**

@@ -19,8 +19,8 @@ interface IncomingStream {
   stream: string;
   index: number;
   readonly keys: Set<string>;
-  /** Keys from an earlier stream that the current one has not repeated yet. Set while the full state arrives. */
-  stale?: Set<string> | undefined;
+  /** Keys from an earlier stream that the current one has not repeated yet. */
+  stale: Set<string>;
 }
 
 /** In-memory queues and their bindings: this node's own, and copies of those on other nodes. */
@@ -79,23 +79,21 @@ export class MemoryEntries {
   }
 
   receive({ stream, index, news }: Parameters<PeerRequests['news']>[0], from: number): boolean {
-    const incoming = this.#incoming.get(from) ?? { stream, index: 0, keys: new Set() };
+    const incoming = this.#incoming.get(from) ?? { stream, index: 0, keys: new Set(), stale: new Set() };
     if (index > 0 && (incoming.stream !== stream || incoming.index !== index)) return false;
     this.#incoming.set(from, incoming);
     incoming.stream = stream;
     incoming.index = index + 1;
     const set = (key: string, entry: Entry | null): void => {
-      incoming.stale?.delete(key);
+      incoming.stale.delete(key);
       if (entry === null) incoming.keys.delete(key);
       else incoming.keys.add(key);
-      this.#catalog.set(key, entry ?? undefined, incoming.stale !== undefined);
+      this.#catalog.set(key, entry ?? undefined);
     };
     for (const item of news) {
       if (item === 'begin') incoming.stale = new Set(incoming.keys);
-      else if (item === 'end') {
-        for (const key of incoming.stale ?? []) set(key, null);
-        incoming.stale = undefined;
-      } else set(...item);
+      else if (item === 'end') for (const key of incoming.stale) set(key, null);
+      else set(...item);
     }
     return true;
   }

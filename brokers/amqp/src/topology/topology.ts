@@ -1,6 +1,6 @@
 import type { StoredPrincipal } from '@robustmq/broker-common/internal';
 import { type BrokerContext, isStorageError, type Meta, Pace } from '@robustmq/core';
-import { holdOn, Loop } from '@robustmq/core/internal';
+import { holdOn, Loop, tableSettingsOf } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { FieldTable } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
@@ -87,6 +87,9 @@ export class Topology {
   readonly #binds = new SharedCommits((change) => this.#commit(change));
   readonly #peerCheck: Loop;
   readonly #repairs: Loop;
+  readonly #drainCheck: Loop;
+  /** This node's in-memory queues that have lost their names. One that regains its name still lacks its bindings. */
+  readonly #draining = new Set<KnownQueue>();
   #unregisterService: (() => void) | undefined;
   #isClosed = false;
 
@@ -94,7 +97,7 @@ export class Topology {
     this.#ctx = ctx;
     this.#meta = meta;
     this.store = store;
-    this.catalog = new Catalog(store, ctx.node.id);
+    this.catalog = new Catalog(store);
     this.#policyUpdates = new PolicyUpdates(ctx, this.catalog);
     this.delays = new Delays(ctx, this.catalog);
     this.#rows = new TopologyRows(meta, ctx);
@@ -111,6 +114,7 @@ export class Topology {
       isClosed: () => this.#isClosed,
     });
     this.#peerCheck = this.#maintenance('amqp-peer-check', PEER_CHECK_INTERVAL_MS, () => this.#memory.check());
+    this.#drainCheck = this.#maintenance('amqp-drain-check', PEER_CHECK_INTERVAL_MS, () => this.#drainShadowed());
     this.#repairs = this.#maintenance('amqp-repair', REPAIR_INTERVAL_MS, () => this.repair());
   }
 
@@ -132,13 +136,14 @@ export class Topology {
     });
     await Promise.all([this.#peers?.callAll('hello', null), this.#memory.broadcast()]);
     for (const entry of replaced.splice(0)) await this.deleteQueue(this.catalog.identityOf(entry));
-    if (this.#peers !== undefined) this.#peerCheck.start();
+    if (this.#peers !== undefined) for (const loop of [this.#peerCheck, this.#drainCheck]) loop.start();
     this.#repairs.start(0);
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     void this.#peerCheck.stop();
+    void this.#drainCheck.stop();
     void this.#repairs.stop();
     this.delays.close();
     this.#unregisterService?.();
@@ -329,12 +334,20 @@ export class Topology {
       await this.#commit({ unchanged: [key], puts: [[key, { ...row, deadLetterUser }]] });
   }
 
-  async deleteQueue({ vhost, name, id, node }: QueueIdentity): Promise<void> {
+  /** Does not wait for a table to copy the queue's topic. If the rest of the deletion fails, `repair` finishes it. */
+  deleteUnusedQueue(queue: QueueIdentity): Promise<void> {
+    const topic = this.#ctx.storage.topic(queue.separateTopic ?? this.store.topicOf(queue.vhost, queue.name));
+    if (topic === undefined || tableSettingsOf(topic.settings) === undefined) return this.deleteQueue(queue);
+    return new Promise((resolve, reject) => void this.deleteQueue(queue, resolve).then(resolve, reject));
+  }
+
+  /** `onHidden` is called when clients no longer see a topic-backed queue, before its topic is deleted. */
+  async deleteQueue({ vhost, name, id, node }: QueueIdentity, onHidden?: () => void): Promise<void> {
     if (node !== undefined) return await this.#changeAt(node, id, undefined);
     const key = keyOf('queue', vhost, name);
     await this.#locks.hold(key, async () => {
       for (let row = this.#rows.get(key); row?.kind === 'queue' && row.id === id; row = this.#rows.get(key))
-        if (row.unfinished === 'deleting') await this.#unfinished.finish(key);
+        if (row.unfinished === 'deleting') await this.#unfinished.finish(key, onHidden);
         else await this.#commit({ unchanged: [key], puts: [[key, { ...row, unfinished: 'deleting' }]] });
     });
   }
@@ -440,9 +453,27 @@ export class Topology {
     }
   }
 
+  /** Unbinds this node's shadowed queues, and deletes each once its consumers have drained it or left. */
+  async #drainShadowed(): Promise<void> {
+    const { node, logger } = this.#ctx;
+    for (const known of this.catalog.shadowed) if (known.identity.node === node.id) this.#draining.add(known);
+    for (const known of this.#draining) {
+      const { id, name, identity, queue } = known;
+      await this.#dropBindingsOf(id);
+      if (this.catalog.byId(id) === known) {
+        const { messages, unacknowledged, consumers } = await queue.counts({ isUse: false });
+        if (unacknowledged > 0 || (messages > 0 && consumers > 0)) continue;
+        await this.deleteQueue(identity);
+        const about = { vhost: identity.vhost, queue: name, messages };
+        logger.warn(about, 'an in-memory AMQP queue was deleted, because another node has declared the same name');
+      }
+      this.#draining.delete(known);
+    }
+  }
+
   async #addLocal(entry: QueueEntry): Promise<void> {
     await this.store.create(this.catalog.identityOf(entry));
-    this.#memory.set(entry.id, entry);
+    this.#memory.set(entry.id, { ...entry, declaredAt: this.#ctx.clock.wall() });
     await this.#memory.broadcast();
   }
 

@@ -27,7 +27,7 @@ export class UnfinishedQueues {
   }
 
   /** Creates or deletes the topic of a queue whose row is marked unfinished, then records the completion in Meta. */
-  async finish(key: string): Promise<void> {
+  async finish(key: string, onHidden?: () => void): Promise<void> {
     const topology = this.#topology;
     const row = this.#rows.get(key);
     if (row?.kind !== 'queue' || row.unfinished === undefined) return;
@@ -35,8 +35,9 @@ export class UnfinishedQueues {
     const commit = async (change: Change): Promise<boolean> =>
       this.#rows.get(key) === row && (await topology.commit({ ...change, unchanged: [key] }));
     if (unfinished === 'deleting') {
-      await this.#store.destroy(topology.identityOf(row));
       await topology.dropBindingsOf(row.id);
+      onHidden?.();
+      await this.#store.destroy(topology.identityOf(row));
       await commit({ deletes: [key] });
       return;
     }

@@ -38,7 +38,7 @@ export async function openVirtualHosts<Config extends object>(
       return yield* routeDeadLetter(ctx, topology, source, letter);
     },
     overdue: () => topology.delays.overdue,
-    unused: (queue) => topology.deleteQueue(queue),
+    unused: (queue) => topology.deleteUnusedQueue(queue),
   });
   const topology: Topology = new Topology(ctx, ctx.meta, store);
   const permissions = AmqpPermissions.of(ctx.accessControl);
