@@ -42,7 +42,7 @@ async function list(
   for (const folder of folders)
     for (const name of await folder.names())
       try {
-        found.push({ folder, name, manifest: await folder.manifest(name) });
+        found.push({ folder, name, manifest: await folder.peekManifest(name) });
       } catch (error) {
         if (isListed(error)) found.push({ folder, name, manifest: error });
         // SNAPSHOT_UNKNOWN means that it was deleted meanwhile

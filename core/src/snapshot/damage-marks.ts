@@ -1,8 +1,11 @@
 /**
  * A damage mark keeps later snapshots from reusing a file until it has been read back intact. Like a pin, it is an
  * empty file among the manifests, which the schedule lists anyway.
+ *
+ * A damaged manifest or list hides the files that it names, so their whole folder is marked: `data` or `packs`.
  */
 import type { BlobStore } from '../engine.ts';
+import { isStorageError, RobustError } from '../errors.ts';
 
 const PREFIX = '_damaged-';
 
@@ -33,6 +36,12 @@ export class DamageMarks {
   remove(file: string): Promise<void> {
     return this.#store.delete(this.#folder + PREFIX + file);
   }
+}
+
+/** Includes a bad sector and a frozen object, but not an outage or missing permissions. */
+export function isDamage(error: unknown): boolean {
+  if (error instanceof RobustError && error.code === 'SNAPSHOT_DAMAGED') return true;
+  return isStorageError(error, 'IO_ERROR', 'STORE_MISCONFIGURED');
 }
 
 export function isMark(name: string): boolean {

@@ -11,8 +11,8 @@
 import { createHash, subtle } from 'node:crypto';
 import { collect } from '../async/collect.ts';
 import type { BlobStore } from '../engine.ts';
-import { isStorageError, RobustError } from '../errors.ts';
-import { DamageMarks } from './damage-marks.ts';
+import { RobustError } from '../errors.ts';
+import { DamageMarks, isDamage } from './damage-marks.ts';
 import {
   type BlobRef,
   decodeManifest,
@@ -22,6 +22,7 @@ import {
   parse,
   type SavedSegment,
   type SavedTopic,
+  SCHEDULED_NAME,
   SEGMENT_SHAPE,
   type Shape,
   SNAPSHOT_NAME,
@@ -58,7 +59,12 @@ export class SnapshotFolder {
   }
 
   /** @throws SNAPSHOT_UNKNOWN, SNAPSHOT_DAMAGED, FORMAT_TOO_NEW */
-  async manifest(name: string): Promise<SnapshotManifest> {
+  manifest(name: string): Promise<SnapshotManifest> {
+    return this.#markIfDamaged(SCHEDULED_NAME.test(name) ? 'packs' : 'data', this.peekManifest(name));
+  }
+
+  /** @internal Leaves no damage mark. */
+  async peekManifest(name: string): Promise<SnapshotManifest> {
     const path = this.path('manifests', name);
     const bytes = await this.store.get(path, MAX_MANIFEST_BYTES);
     if (bytes === undefined) throw unknownSnapshot(this.store, name);
@@ -74,11 +80,7 @@ export class SnapshotFolder {
     const { sha256, bytes, pack, at = 0 } = ref;
     const path = pack === undefined ? this.path('data', sha256) : this.path('packs', pack);
     const reading = pack === undefined ? this.store.get(path, bytes + 1) : this.#pack(path, ref);
-    const file = await reading.catch(async (error: unknown) => {
-      // a bad sector or a frozen object, as opposed to an outage or missing permissions
-      if (isStorageError(error, 'IO_ERROR', 'STORE_MISCONFIGURED')) await this.marks.add(fileOf(ref));
-      throw error;
-    });
+    const file = await this.#markIfDamaged(fileOf(ref), reading);
     const found = pack === undefined ? file : file?.subarray(at, at + bytes);
     if (found !== undefined && (await sha256Of(found)) === sha256) return found;
     await this.marks.add(fileOf(ref));
@@ -88,7 +90,8 @@ export class SnapshotFolder {
   /** @throws SNAPSHOT_DAMAGED */
   async *list<T>(pages: readonly BlobRef[], shape: Shape<T>): AsyncGenerator<T> {
     for (const page of pages) {
-      const lines = new TextDecoder().decode(await this.blob(page)).split('\n');
+      const bytes = await this.#markIfDamaged(page.pack === undefined ? 'data' : 'packs', this.blob(page));
+      const lines = new TextDecoder().decode(bytes).split('\n');
       for (const line of lines.slice(0, -1)) yield parse(line, shape, this.path('data', page.sha256));
     }
   }
@@ -112,23 +115,25 @@ export class SnapshotFolder {
   /**
    * @internal The names of the files that a snapshot needs.
    * @param byPage remembers those of each page of segments, which snapshots share
-   * @param onError may return, to skip such a page
    */
-  async *files(
-    manifest: SnapshotManifest,
-    byPage: Map<string, string[]>,
-    onError?: (error: unknown) => undefined,
-  ): AsyncGenerator<string[]> {
+  async *files(manifest: SnapshotManifest, byPage: Map<string, string[]>): AsyncGenerator<string[]> {
     yield [...manifest.rows, ...manifest.topics].map(fileOf);
     for await (const topic of this.topics(manifest))
       for (const page of topic.segments) {
         yield [fileOf(page)];
         if (!byPage.has(page.sha256)) {
-          const segments = (await collect(this.list([page], SEGMENT_SHAPE)).catch(onError)) ?? [];
+          const segments = await collect(this.list([page], SEGMENT_SHAPE));
           byPage.set(page.sha256, [...new Set(segments.flatMap(({ chunks }) => chunks.map(fileOf)))]);
         }
         yield byPage.get(page.sha256) ?? [];
       }
+  }
+
+  #markIfDamaged<T>(file: string, reading: Promise<T>): Promise<T> {
+    return reading.catch(async (error: unknown) => {
+      if (isDamage(error)) await this.marks.add(file);
+      throw error;
+    });
   }
 
   #pack(path: string, { at }: BlobRef): Promise<Uint8Array | undefined> {

@@ -7,6 +7,8 @@ import type { MirrorRow, Promoted } from '../mirror/state.ts';
 const MAGIC = 'robustmq snapshot';
 /** Only scheduled snapshots need version 2. */
 const VERSION = 2;
+const MANIFEST_HINT =
+  'Restore the file from a backup, or use another snapshot and remove this one with `snapshot delete`';
 
 export const SNAPSHOT_NAME: RegExp = /^[a-z0-9][a-z0-9._-]{0,63}$/;
 export const SCHEDULED_NAME: RegExp = /^auto-\d{8}-\d{6}-\d{3}$/;
@@ -130,9 +132,11 @@ export function encodeManifest(manifest: SnapshotManifest): Uint8Array {
 export function decodeManifest(bytes: Uint8Array, where: string): SnapshotManifest {
   const text = Buffer.from(bytes).toString();
   const line = text.slice(0, text.indexOf('\n') + 1);
-  if (text !== line + checksumLine(line)) throw snapshotDamagedError(where, 'does not match its checksum');
+  if (text !== line + checksumLine(line))
+    throw snapshotDamagedError(where, 'does not match its checksum', MANIFEST_HINT);
   const { magic, version } = parse<Json>(line, {}, where);
-  if (magic !== MAGIC || !isCount(version)) throw snapshotDamagedError(where, 'is not a snapshot manifest');
+  if (magic !== MAGIC || !isCount(version))
+    throw snapshotDamagedError(where, 'is not a snapshot manifest', MANIFEST_HINT);
   if (version > VERSION)
     throw new StorageError('FORMAT_TOO_NEW', `snapshot of version ${version}, this build reads up to ${VERSION}`, {
       where,
@@ -249,8 +253,10 @@ export function parse<T>(line: string, shape: Shape<T>, where: string): T {
   return value as T; // every field was checked
 }
 
-export function snapshotDamagedError(where: string, what: string): RobustError {
+export function snapshotDamagedError(where: string, what: string, hint?: string): RobustError {
   return new RobustError('SNAPSHOT_DAMAGED', `${where} ${what}`, {
-    hint: 'Use another snapshot, restore the file from a backup, or restore the rest with --accept-loss. If the cluster still runs, use `snapshot verify` to find all damage and keep it out of later snapshots',
+    hint:
+      hint ??
+      'Use another snapshot, restore the file from a backup, or restore the rest with --accept-loss. If the cluster still runs, use `snapshot verify` to keep the damage out of later snapshots',
   });
 }

@@ -3,6 +3,7 @@
  * data that the next run deletes.
  */
 import { Pace } from '../async/pace.ts';
+import { RobustError } from '../errors.ts';
 import type { Clock, Random } from '../world.ts';
 import { isMark, markedFiles } from './damage-marks.ts';
 import type { SnapshotFolder } from './folder.ts';
@@ -45,7 +46,7 @@ export function pruneSnapshots(
       if (!SNAPSHOT_NAME.test(name)) await store.delete(folder.path('manifests', name));
       else if (!names.includes(name))
         await unlessPruned(folder, name, async () => {
-          const manifest = await folder.manifest(name);
+          const manifest = await folder.peekManifest(name);
           if (manifest.scheduled !== undefined) scheduledAt = Math.max(scheduledAt ?? 0, manifest.takenAt);
           if (manifest.scheduled !== undefined && !hasScheduled) return;
           for await (const files of folder.files(manifest, byPage)) for (const file of files) unused.delete(file);
@@ -72,6 +73,11 @@ async function unlessPruned(folder: SnapshotFolder, name: string, read: () => Pr
   try {
     await read();
   } catch (error) {
-    if (!SCHEDULED_NAME.test(name) || (await folder.names()).includes(name)) throw error;
+    if (SCHEDULED_NAME.test(name) && !(await folder.names()).includes(name)) return;
+    if (!(error instanceof RobustError && error.code === 'SNAPSHOT_DAMAGED')) throw error;
+    throw new RobustError(error.code, `no data was deleted, because snapshot ${name} may need it: ${error.message}`, {
+      hint: `Restore the file from a backup, or run \`snapshot delete ${name}\`. Then prune again`,
+      cause: error,
+    });
   }
 }

@@ -11,14 +11,15 @@ const BLOB_NAME = /^[0-9a-f]{64}$/;
 
 /**
  * The hashes of the blobs that a manual snapshot may reuse. Verifies the marked ones and a sample of the others, and
- * all of them if the sample has damage.
+ * all of them if the sample has damage or their folder is marked.
  */
 export async function reusableBlobs(
   folder: SnapshotFolder,
   world: { readonly clock: Clock; readonly random: Random; readonly signal: AbortSignal },
 ): Promise<Set<string>> {
   const isBlob = (name: string): boolean => BLOB_NAME.test(name);
-  const marked = new Set(markedFiles(await folder.store.list(folder.path('manifests'))).filter(isBlob));
+  const marks = markedFiles(await folder.store.list(folder.path('manifests')));
+  const marked = new Set(marks.filter(isBlob));
   const reusable = new Set((await folder.store.list(folder.path('data'))).filter(isBlob));
   const names = [...reusable].filter((name) => !marked.has(name));
   // a failed read counts against its file, unless the whole store is down
@@ -39,6 +40,8 @@ export async function reusableBlobs(
   const rest = [...names.slice(first), ...names.slice(0, first)];
   const sample = rest.splice(0, Math.max(MIN_SAMPLE, Math.ceil(SAMPLE_SHARE * names.length)));
   await forEachConcurrently([...marked, ...sample], READ_CONCURRENCY, world, verify);
-  if (sample.some((name) => !reusable.has(name))) await forEachConcurrently(rest, READ_CONCURRENCY, world, verify);
+  if (marks.includes('data') || sample.some((name) => !reusable.has(name)))
+    await forEachConcurrently(rest, READ_CONCURRENCY, world, verify);
+  if (marks.includes('data') && !folder.marks.hasFailed) await folder.marks.remove('data').catch(() => {});
   return reusable;
 }

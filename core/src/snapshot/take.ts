@@ -13,8 +13,9 @@ import { RobustError, StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import type { Storage } from '../storage-interface.ts';
 import type { Clock, Random } from '../world.ts';
-import { isUnreadable, snapshotsIn } from './catalog.ts';
+import { snapshotsIn } from './catalog.ts';
 import { type AskNodes, type Cut, cutLogs, isDisturbed, shardKey, snapshotDisturbedError, whileHeld } from './cut.ts';
+import { isDamage } from './damage-marks.ts';
 import { BlobWriter, SnapshotFolder } from './folder.ts';
 import { nameAt, type SavedSegment, type SavedTopic, SNAPSHOT_NAME, type SnapshotManifest } from './format.ts';
 import { forEachConcurrently } from './jobs.ts';
@@ -76,8 +77,8 @@ export async function takeSnapshot(options: TakeOptions): Promise<SnapshotManife
   const nodes = new PausedNodes(options);
   return withLock(folder, 'create', options, async (lock) => {
     try {
-      const blobs = new BlobWriter(folder, options.full === true ? [] : await reusableBlobs(folder, options));
       const earlier = await earlierTopics(folder);
+      const blobs = new BlobWriter(folder, options.full === true ? [] : await reusableBlobs(folder, options));
       const taken = await retryIfDisturbed(options, async () => {
         // from here on no other snapshot of this cluster can complete
         await nodes.pause({ compaction: true });
@@ -133,7 +134,7 @@ async function throwIfNameTaken(folder: SnapshotFolder, name: string): Promise<v
 
 /**
  * The topics of the newest snapshot, by id. They are used only to avoid copying data again, so damaged entries are
- * ignored.
+ * ignored. Their lists are read too, so that damage is marked before any file is reused.
  */
 async function earlierTopics(folder: SnapshotFolder): Promise<Map<string, SavedTopic>> {
   const topics = new Map<string, SavedTopic>();
@@ -141,8 +142,9 @@ async function earlierTopics(folder: SnapshotFolder): Promise<Map<string, SavedT
   if (newest === undefined || newest instanceof RobustError) return topics;
   try {
     for await (const topic of folder.topics(newest)) topics.set(topic.id, topic);
+    for (const topic of topics.values()) await folder.segments(topic);
   } catch (error) {
-    if (!isUnreadable(error)) throw error;
+    if (!isDamage(error)) throw error;
   }
   return topics;
 }
@@ -256,7 +258,7 @@ class SnapshotAttempt {
     try {
       return topic === undefined ? new Map() : await this.#parts.folder.segments(topic);
     } catch (error) {
-      if (isUnreadable(error)) return new Map();
+      if (isDamage(error)) return new Map();
       throw error;
     }
   }

@@ -66,3 +66,10 @@ test('status and restore report a record that is archived, but not in the manife
   expect(out).toContain(object.split('/').at(-1));
   expect(objects.has(object)).toBe(true);
 });
+
+test("a restore with a cluster's configuration names only `cluster init`", async () => {
+  const site = await Site.open();
+  await site.create(await site.start(), 'one');
+  const { out } = await site.run('restore', 'one', '--data', 'new', '--set', 'meta.use=raft');
+  expect(out.match(/robust-server .* --data/g)).toEqual(['robust-server cluster init --data']);
+});

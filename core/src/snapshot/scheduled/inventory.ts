@@ -4,15 +4,16 @@
  */
 import { Pace } from '../../async/pace.ts';
 import type { Clock, Random } from '../../world.ts';
-import { isUnreadable } from '../catalog.ts';
-import { markedFiles } from '../damage-marks.ts';
+import { isDamage, markedFiles } from '../damage-marks.ts';
 import type { SnapshotFolder } from '../folder.ts';
-import { PACK_NAME, SCHEDULED_NAME, type SnapshotManifest } from '../format.ts';
+import { PACK_NAME, SCHEDULED_NAME, type SnapshotManifest, timeOfName } from '../format.ts';
+import { forEachConcurrently } from '../jobs.ts';
 import { DAY_MS } from './merge.ts';
 import { type CheckStore, isIntact, isOrphan } from './packs.ts';
 import { readPin } from './pins.ts';
 
 const HOUR_MS = 3_600_000;
+const READ_CONCURRENCY = 4;
 const DELETE_CONCURRENCY = 16;
 /** Per snapshot, so that the next one is not late. */
 const MAX_DELETES = 2000;
@@ -30,9 +31,11 @@ export class Inventory {
   /** The highest sequence number in the store. */
   sequence = 0;
   readonly #world: { readonly clock: Clock; readonly random: Random };
-  /** Their times, by name. Undefined for one that is unreadable, or only named like a scheduled one. */
+  /** Their times, by name. Undefined for one that is only named like a scheduled one. */
   readonly #snapshots = new Map<string, number | undefined>();
   readonly #files = new Map<string, Use>();
+  /** By snapshot with a damaged manifest or list: the files that it may need, which are all that existed by then. */
+  readonly #held = new Map<string, ReadonlySet<string>>();
   #marked = new Set<string>();
   #toVerify: string[] = [];
   #pinned: readonly string[] = [];
@@ -61,6 +64,7 @@ export class Inventory {
     for (const name of this.#snapshots.keys()) if (!names.has(name)) this.#snapshots.delete(name);
     const byPage = new Map<string, string[]>();
     const pinned: string[] = [];
+    let packs: Set<string> | undefined;
     for (const name of names) {
       const pin = readPin(name, this.#world.clock.wall());
       if (pin?.isExpired) await folder.store.delete(folder.path('manifests', name));
@@ -70,11 +74,14 @@ export class Inventory {
       const files: string[][] = [];
       try {
         manifest = await folder.manifest(name);
-        for await (const some of folder.files(manifest, byPage, skipDamage)) files.push(some);
+        for await (const some of folder.files(manifest, byPage)) files.push(some);
       } catch (error) {
-        skipDamage(error);
+        if (!isDamage(error)) throw error;
+        packs ??= new Set((await folder.store.list(folder.path('packs'))).filter((file) => PACK_NAME.test(file)));
+        if (manifest === undefined || manifest.scheduled !== undefined) this.#held.set(name, packs);
       }
-      if (manifest?.scheduled === undefined) this.#snapshots.set(name, undefined);
+      if (manifest === undefined) this.#snapshots.set(name, timeOfName(name) || undefined);
+      else if (manifest.scheduled === undefined) this.#snapshots.set(name, undefined);
       else this.add(manifest, files.flat());
     }
     this.#pinned = pinned;
@@ -91,6 +98,26 @@ export class Inventory {
     this.#marked = new Set(marked);
     for (const file of added) this.damaged.add(file);
     return added;
+  }
+
+  /**
+   * Reads all these files if damage has hidden some from another reader.
+   * @returns whether it found damage that was not known yet
+   */
+  async verifyHidden(
+    folder: SnapshotFolder,
+    names: ReadonlySet<string>,
+    files: Iterable<string>,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    if (!markedFiles(names).includes('packs')) return false;
+    const unverified = [...files].filter((file) => !this.damaged.has(file));
+    await forEachConcurrently(unverified, READ_CONCURRENCY, { ...this.#world, signal }, async (file) => {
+      await this.#verifyFile(folder, file, async () => void (await folder.names()));
+      if (this.damaged.has(file)) await folder.marks.add(file);
+    });
+    if (!folder.marks.hasFailed) await folder.marks.remove('packs').catch(() => {});
+    return unverified.some((file) => this.damaged.has(file));
   }
 
   /** Finds the files that are missing, and those that interrupted snapshots have left. */
@@ -115,6 +142,9 @@ export class Inventory {
     // an older snapshot may be the last good one
     const kept =
       newest !== undefined && this.#isRestorable(newest) ? [newest.takenAt, ...timesToKeep(times, now, keepMs)] : times;
+    // a damaged snapshot must not be the only one of its hour or day
+    const readable = [...this.#snapshots].flatMap(([name, time]) => (this.#held.has(name) ? [] : (time ?? [])));
+    if (this.#held.size > 0) kept.push(...timesToKeep(readable, now, keepMs));
     kept.push(...this.#pinned.flatMap((name) => this.#snapshots.get(name) ?? []));
     const remove = (kind: 'manifests' | 'packs', names: string[], known: Map<string, unknown>): Promise<unknown> => {
       const one = async (name: string): Promise<void> => {
@@ -128,9 +158,12 @@ export class Inventory {
       time === undefined || isKept.has(time) ? [] : name,
     );
     await remove('manifests', expired, this.#snapshots);
+    for (const name of this.#held.keys()) if (!this.#snapshots.has(name)) this.#held.delete(name);
+    const held = [...this.#held.values()];
     const unused: string[] = [];
     for (const [file, { first, last }] of this.#files)
-      if (!kept.some((time) => first <= time && time <= last)) unused.push(file);
+      if (!kept.some((time) => first <= time && time <= last) && !held.some((files) => files.has(file)))
+        unused.push(file);
     await remove('packs', unused.slice(0, MAX_DELETES), this.#files);
     for (const file of this.damaged) if (!this.#files.has(file)) this.damaged.delete(file);
     for (const file of this.#marked) {
@@ -158,7 +191,11 @@ export class Inventory {
   }
 
   #isRestorable({ name, takenAt }: SnapshotManifest): boolean {
-    return this.#snapshots.has(name) && ![...this.damaged].some((file) => this.#files.get(file)?.last === takenAt);
+    return (
+      this.#snapshots.has(name) &&
+      !this.#held.has(name) &&
+      ![...this.damaged].some((file) => this.#files.get(file)?.last === takenAt)
+    );
   }
 
   async #verifyFile(folder: SnapshotFolder, file: string, checkStore: CheckStore): Promise<void> {
@@ -166,10 +203,6 @@ export class Inventory {
     this.damaged.delete(file);
     if (!isGood) this.damaged.add(file);
   }
-}
-
-function skipDamage(error: unknown): undefined {
-  if (!isUnreadable(error) || error.code === 'FORMAT_TOO_NEW') throw error;
 }
 
 /** All of the last hour, the first of each hour for a day, and the first of each day. */

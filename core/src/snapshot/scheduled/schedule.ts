@@ -14,8 +14,9 @@ import { servicesOf } from '../../shared-services.ts';
 import type { Logger } from '../../world.ts';
 import { foldersIn, isUnreadable, snapshotsIn } from '../catalog.ts';
 import { snapshotDisturbedError } from '../cut.ts';
+import { isDamage } from '../damage-marks.ts';
 import { SnapshotFolder } from '../folder.ts';
-import { SCHEDULED_NAME, type SnapshotManifest } from '../format.ts';
+import { SCHEDULED_NAME, type SnapshotManifest, timeOfName } from '../format.ts';
 import { SnapshotPause } from '../pause.ts';
 import { pruneSnapshots } from '../prune.ts';
 import { readTableRows, usesTableDirectory } from '../table-rows.ts';
@@ -137,7 +138,10 @@ export class SnapshotSchedule {
     const omits = hasFiles ? 'tables.dir, which may be on one of those disks' : undefined;
     const newest = { name, takenAt, bytes, newBytes, omits, ...stale, isDamaged: hasDamage() };
     const names = await this.#publish(folder, taken.manifest, series.previous);
-    if (series.inventory.readMarks(names).some((file) => taken.files.has(file))) {
+    if (
+      series.inventory.readMarks(names).some((file) => taken.files.has(file)) ||
+      (await series.inventory.verifyHidden(folder, names, taken.files.keys(), this.#options.signal))
+    ) {
       await folder.store.delete(folder.path('manifests', name));
       throw snapshotDisturbedError('a stored file is damaged, so the next attempt copies its data again');
     }
@@ -202,7 +206,10 @@ export class SnapshotSchedule {
         const files = await store.list(folder.path('manifests'));
         if (files.some((file) => readPin(file, clock.wall())?.isExpired === false)) continue;
         const expired = (await snapshotsIn([folder])).flatMap(({ name, manifest: old }) =>
-          'scheduled' in old && old.takenAt < deletionTime(clock) - keepMs ? name : [],
+          ('scheduled' in old || (isDamage(old) && SCHEDULED_NAME.test(name))) &&
+          timeOfName(name) < deletionTime(clock) - keepMs
+            ? name
+            : [],
         );
         if (expired.length > 0) await pruneSnapshots(folder, expired, this.#options);
       }

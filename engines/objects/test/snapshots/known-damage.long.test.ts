@@ -1,7 +1,7 @@
 import { StorageError } from '@robustmq/core';
 import { pruneSnapshots, verifySnapshot } from '@robustmq/core/snapshot';
 import { expect, test } from 'vitest';
-import { DAY, MINUTE } from '../year/skipping-clock.ts';
+import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { keysOf, open } from './world.ts';
 
 const marksIn = ({ files }) => [...files.keys()].filter((name) => name.includes('_damaged'));
@@ -79,3 +79,56 @@ test.each(['flipped', 'unreadable', 'deleted'])(
     expect([marksIn(backup), (await backup.row()).damagedFiles]).toEqual([[], 0]);
   },
 );
+
+/** Damages the lists of segments of `orders`, and the records that they hide. */
+function hideDamage({ backup, storage, holding }) {
+  for (const text of [storage().topic('orders').id.replaceAll('-', ''), 'precious'])
+    for (const bytes of holding(text).map((name) => backup.files.get(name))) bytes[bytes.indexOf(text)] ^= 1;
+}
+
+test.each(['verify', 'create'])('a manual snapshot checks the files that damage hid from %s', async (finder) => {
+  const world = await withManualSnapshot();
+  hideDamage(world);
+  if (finder === 'verify') await verifyNewest(world.backup);
+  await world.take('two');
+  expect(await keysOf(await world.backup.restored(), 'orders')).toEqual(['precious']);
+});
+
+test('a scheduled snapshot checks the files that damage hid from verify', async () => {
+  const world = await open({ orders: {} });
+  const { backup, write, pass } = world;
+  await write('orders', 'precious');
+  await pass();
+  const before = (await backup.snapshots()).length;
+  hideDamage(world);
+  await verifyNewest(backup);
+  await pass(MINUTE + 10_000);
+  const { manifest } = (await backup.snapshots())[before];
+  expect(await keysOf(await backup.restored({ until: manifest.takenAt }), 'orders')).toEqual(['precious']);
+});
+
+test.each(['manifest', 'list', 'sector'])('a snapshot with a bad %s keeps its files until it expires', async (part) => {
+  const { cluster, backup, clock, storage, write, pass, skip, holding } = await open({ orders: {} }, { keepMs: DAY });
+  await write('orders', 'precious');
+  await skip(HOUR);
+  const { folder, name, manifest } = (await backup.snapshots()).at(-1);
+  await clock.run(storage().deleteTopic('orders'));
+  await skip(2 * HOUR);
+  const file = part === 'manifest' ? folder.path('manifests', name) : folder.path('packs', manifest.topics[0].pack);
+  const intact = backup.files.get(file);
+  backup.files.set(file, Buffer.alloc(intact.length));
+  if (part === 'manifest')
+    await expect(clock.run(pruneSnapshots(folder, [], cluster))).rejects.toMatchObject({
+      hint: expect.stringContaining(`snapshot delete ${name}`),
+    });
+  if (part === 'sector')
+    backup.before = (method, path) =>
+      method === 'get' && path === file && Promise.reject(new StorageError('IO_ERROR', 'bad'));
+  cluster.running[0].process.kill();
+  await cluster.start(1);
+  await pass(3 * MINUTE);
+  const files = new Map(backup.files).set(file, intact);
+  expect(await keysOf(await backup.restored({ until: manifest.takenAt, files }), 'orders')).toEqual(['precious']);
+  for (let hours = 0; hours < 30; hours += 6) await skip(6 * HOUR);
+  expect([holding('precious'), backup.files.has(file), marksIn(backup)]).toEqual([[], false, []]);
+});

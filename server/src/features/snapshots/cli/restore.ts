@@ -129,7 +129,7 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
         ...tables.map(restoredTableText),
         settingsText(topics),
         continuation?.takesOver === false ? linksText(config) : '',
-        `Start with: robust-server start --data ${config.data} and the same configuration\n`,
+        startText(config, topics),
         commands.length === 0 ? '' : "Then repeat the old cluster's changes to its engine instances:\n",
         ...commands.map((command) => `  ${command}\n`),
       ].join(''),
@@ -251,13 +251,25 @@ function findingsText({ unrestored, unread }: Findings): string {
 
 function settingsText(topics: readonly TopicRestored[]): string {
   const absent = new Set(topics.flatMap(({ formerEngine = [] }) => formerEngine));
+  // a restore never has the journal, and topics return to it by themselves
+  absent.delete('journal');
+  const shown = topics
+    .filter(({ internal }) => !internal)
+    .map(({ name, changed = [] }) => ({
+      name,
+      changed: changed.filter(({ setting, was }) => setting !== 'engine' || was !== 'journal'),
+    }));
   const absentStores = new Set(topics.flatMap(({ formerTableStore = [] }) => formerTableStore));
   return [
     ...[...absent].map((engine) => `No engine ${engine} is configured: its topics follow the rules and defaults\n`),
     ...[...absentStores].map((store) => `No engine ${store} is configured for tables: they are turned off\n`),
-    changedText(topics.filter(({ internal }) => !internal)),
-    absent.has('journal')
-      ? 'Topics return to the journal by themselves if you use `cluster init` instead of `start`\n'
-      : '',
+    changedText(shown),
   ].join('');
+}
+
+function startText({ meta, data }: Config, topics: readonly TopicRestored[]): string {
+  const isCluster = meta.use === 'raft';
+  const start = `Start with: robust-server ${isCluster ? 'cluster init' : 'start'} --data ${data} and the same configuration\n`;
+  if (isCluster || !topics.some(({ formerEngine }) => formerEngine === 'journal')) return start;
+  return `${start}That runs a single node. Its topics return to the journal once \`cluster init\` makes it a cluster\n`;
 }
