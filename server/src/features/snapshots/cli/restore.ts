@@ -231,7 +231,7 @@ function modeText({ takesOver, isLatest, tiers }: Continuation, engines: Engines
 
 function linksText(config: Config): string {
   const settings = [
-    ...(config.meta.use === 'raft' && config.meta.addrs?.length ? ['meta.addrs'] : []),
+    ...(config.meta.addrs?.length ? ['meta.addrs'] : []),
     ...clientPorts(config).flatMap(({ section, advertised }) => (advertised ? `${section}.advertised` : [])),
     ...config.brokers.flatMap(({ name, config: { bridges } }) =>
       Array.isArray(bridges) && bridges.length > 0 ? `brokers.${name}.bridges` : [],
@@ -268,7 +268,7 @@ function settingsText(topics: readonly TopicRestored[]): string {
 }
 
 function startText({ meta, data }: Config, topics: readonly TopicRestored[]): string {
-  const isCluster = meta.use === 'raft';
+  const isCluster = meta.use === 'raft' || (meta.addrs ?? []).length > 0;
   const start = `Start with: robust-server ${isCluster ? 'cluster init' : 'start'} --data ${data} and the same configuration\n`;
   if (isCluster || !topics.some(({ formerEngine }) => formerEngine === 'journal')) return start;
   return `${start}That runs a single node. Its topics return to the journal once \`cluster init\` makes it a cluster\n`;
