@@ -47,6 +47,11 @@ export class Stream implements QueueServer {
     this.#spec = spec;
     this.shard = shared.storage.shard(topic, 0);
     this.#writer = writer;
+    if (topic.shards > 1)
+      shared.logger.warn(
+        { topic: topic.name, shards: topic.shards },
+        'an AMQP stream reads only the first shard of its topic: use a classic or quorum queue to read all shards',
+      );
   }
 
   /** The consumers on this node. */

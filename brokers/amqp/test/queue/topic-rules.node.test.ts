@@ -1,5 +1,5 @@
 /** Tests how a queue's rules interact with its topic's settings and with other writers. */
-import { DEFAULT_MESSAGE_BYTES, encodeBatch } from '@robustmq/core';
+import { DEFAULT_MESSAGE_BYTES, encodeBatch, silentLogger } from '@robustmq/core';
 import { holdAnnotations, holdOn } from '@robustmq/core/internal';
 import { afterEach, expect, test } from 'vitest';
 import { closeTestNodes, openStoreOn, openTestNode } from './test-node.ts';
@@ -179,4 +179,14 @@ test("a retention limit that an operator set stays when a queue takes over a del
   await storage.alterTopic('q', { retention: { ms: 5000 } });
   await store.destroy((await declare('q', {}, { id: 'second' })).identity);
   expect(storage.topic('q').settings.retention).toEqual({ ms: 5000, bytes: 1 << 30 });
+});
+
+test('a stream warns that it reads only the first shard of its topic', async () => {
+  const warned = [];
+  const { storage } = await openTestNode();
+  const logger = { ...silentLogger, warn: ({ topic }) => warned.push(topic) };
+  const { declare } = openStoreOn({ storage, node: { id: 1 }, logger });
+  await storage.createTopic('wide', { overrides: { shards: 2 } });
+  for (const name of ['narrow', 'wide']) await declare(name, { 'x-queue-type': 'stream' });
+  expect(warned).toEqual(['wide']);
 });
