@@ -5,7 +5,7 @@ import { forEachBatch, isStorageError } from '@robustmq/core';
 import { instanceAt, offsetsIfIdle, offsetsIfOpen } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
 import type { FilteredRead } from '../filtered/filtered-read.ts';
-import { failureOf, isStoreDown } from '../storage-errors.ts';
+import { failure, failureOf, isStoreDown } from '../storage-errors.ts';
 import { checkLeaderEpoch, endOfEpoch } from './leader-epoch.ts';
 import { mustRespond, type PartitionFetch } from './partition-fetch.ts';
 import { MARKERS_SINCE_VERSION, skipMarker } from './skip-marker.ts';
@@ -248,9 +248,14 @@ async function checkEpochs(one: PartitionFetch, shard: Shard, offsets: ShardOffs
 }
 
 async function checkDivergence(one: PartitionFetch, shard: Shard, offsets: ShardOffsets): Promise<void> {
-  const { lastFetchedEpoch, fetchOffset } = one.asked;
+  const { currentLeaderEpoch, lastFetchedEpoch, fetchOffset } = one.asked;
   // KIP-595: the client's log has diverged if its last epoch ended before its fetch offset
   const { epoch, end } = await endOfEpoch(lastFetchedEpoch, shard, offsets);
   // an epoch older than all known ones was removed by retention and proves nothing
-  if (epoch >= 0 && (epoch < lastFetchedEpoch || end < fetchOffset)) one.diverging = { epoch, endOffset: end };
+  if (epoch < 0 || (epoch >= lastFetchedEpoch && end >= fetchOffset)) return;
+  // Kafka fences an outdated leader epoch first. @platformatic/kafka relies on that: it sends the same epoch in both
+  // fields and ignores a diverging epoch, so it would repeat its request forever.
+  if (currentLeaderEpoch >= 0 && currentLeaderEpoch < offsets.epoch)
+    one.failed = failure('FENCED_LEADER_EPOCH', `the leader epoch has grown to ${offsets.epoch}`);
+  else one.diverging = { epoch, endOffset: end };
 }

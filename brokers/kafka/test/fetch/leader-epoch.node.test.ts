@@ -5,6 +5,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Consumer } from '@platformatic/kafka';
 import {
   type EngineInstance,
   type Meta,
@@ -25,6 +26,7 @@ import { directoryStore } from '../../../../server/src/features/snapshots/direct
 import { ERRORS } from '../../src/error-codes.ts';
 import { CoreClient, type Message } from '../support/core-client.ts';
 import { fetchOne } from '../support/requests.ts';
+import { runBrokerOver } from '../support/run-broker.ts';
 
 const WAIT = { timeout: 20_000, interval: 5 };
 const WORLD = { clock: systemClock, random: systemRandom, signal: new AbortController().signal };
@@ -113,17 +115,38 @@ describe.concurrent('a single node reports and accepts one leader epoch', () => 
 
 describe.concurrent('a consumer is not told that its epoch ends before records that it has just fetched', () => {
   test('when the first write after a restart has raised the epoch', async (context) => {
-    const node = new SingleNode(context);
-    const first = await node.start();
-    const old = await write(first);
-    await first.drain();
-    const client = new Client(await node.start());
+    const { storage, old } = await restartedNode(context);
+    const client = new Client(storage);
     const current = await write(client.storage);
     expect(await client.fetch(2, old)).toMatchObject({ errorCode: ERRORS.NONE, highWatermark: 4 });
     expect(await new Client(client.storage).endOf(old, current)).toMatchObject({ endOffset: 2 });
     expect(await client.endOf(old, current)).toMatchObject({ errorCode: ERRORS.FENCED_LEADER_EPOCH });
     // a client that discarded the response repeats its question
     expect(await client.endOf(old, current)).toMatchObject({ errorCode: ERRORS.NONE, endOffset: 2 });
+  });
+
+  test('when it names an outdated epoch from Metadata as the last one that it fetched', async (context) => {
+    const { storage, old } = await restartedNode(context);
+    const client = new Client(storage);
+    const current = await write(storage);
+    expect(await client.fetch(2, old, old)).toMatchObject({ errorCode: ERRORS.NONE, highWatermark: 4 });
+    expect(await client.fetch(4, old, old)).toMatchObject({ errorCode: ERRORS.FENCED_LEADER_EPOCH });
+    expect(await client.fetch(4, current, old)).toMatchObject({ divergingEpoch: { epoch: old, endOffset: 2 } });
+  });
+
+  test('so @platformatic/kafka keeps receiving after the epoch has grown', { timeout: 60_000 }, async (context) => {
+    const { storage } = await restartedNode(context);
+    const { address, broker } = await runBrokerOver(storage);
+    const consumer = new Consumer({ clientId: 'c', groupId: 'g', bootstrapBrokers: [address], metadataMaxAge: 60_000 });
+    context.onTestFinished(() => consumer.close(true).finally(() => broker.close()));
+    const offsets: bigint[] = [];
+    const stream = await consumer.consume({ topics: ['t'], mode: 'earliest', maxWaitTime: 100 });
+    stream.on('data', ({ offset }) => offsets.push(offset));
+    for (const count of [2, 4]) {
+      await vi.waitUntil(() => offsets.length === count, WAIT);
+      await write(storage);
+    }
+    await vi.waitFor(() => expect(offsets).toEqual([0n, 1n, 2n, 3n, 4n, 5n]), WAIT);
   });
 
   test('when it asks while its fetch is waiting', async (context) => {
@@ -226,6 +249,15 @@ async function write(storage: Storage): Promise<number> {
   const shard = await shardOf(storage, 't');
   await shard.append([batch(['a', 'b'])]);
   return (await shard.offsets()).epoch;
+}
+
+/** A node that wrote two records in the epoch `old` before a clean restart. Its next write raises the epoch. */
+async function restartedNode(context: TestContext): Promise<{ storage: Storage; old: number }> {
+  const node = new SingleNode(context);
+  const first = await node.start();
+  const old = await write(first);
+  await first.drain();
+  return { storage: await node.start(), old };
 }
 
 /** Queries one node about partition 0 of `t`. */
