@@ -10,6 +10,8 @@ import {
 import type { Login } from './main.ts';
 
 const SET = 0;
+/** Retries are a second apart. With the default of three, the stream can end before a failover does. */
+const CONSUMER_RETRIES = 30;
 
 export class Platformatic {
   readonly got: string[] = [];
@@ -51,7 +53,7 @@ export class Platformatic {
   }
 
   async join(groupId: string, topic: string): Promise<void> {
-    const consumer = new Consumer({ ...this.#options, groupId, heartbeatInterval: 500 });
+    const consumer = new Consumer({ ...this.#options, groupId, heartbeatInterval: 500, retries: CONSUMER_RETRIES });
     this.#consumer = consumer;
     const stream = await consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest' });
     stream.on('data', ({ value }) => this.got.push(String(value)));
