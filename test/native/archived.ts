@@ -37,17 +37,25 @@ export async function fillArchive(cwd: string, cold: EngineSettings): Promise<vo
     try {
       // the second run leaves out shard 0, so that no merge empties the first file
       const shardOf = (i: number): number => (until === RECORDS ? 1 + (i % 2) : i % 3);
-      for (let i = until - RECORDS / 2; i < until; i++)
-        await command(['pub', 'audit', `v${i}`, '--key', `k${i}`, '--shard', `${shardOf(i)}`], { node });
-      await vi.waitFor(
-        async () => expect(lines(await archive('cat', 'audit'))).toHaveLength(until),
-        ARCHIVE_WAIT_OPTIONS,
-      );
+      for (let i = until - RECORDS / 2; i < until; i++) {
+        const published = await command(['pub', 'audit', `v${i}`, '--key', `k${i}`, '--shard', `${shardOf(i)}`], {
+          node,
+        });
+        expect(published.code, published.error).toBe(0);
+      }
+      const shards = node.storage.shards(node.storage.topic('audit'));
+      // Ask the node first. A subcommand makes hundreds of requests on the node's event loop, which delays archiving.
+      await vi.waitFor(async () => {
+        const isListed = ({ log }) =>
+          !log.open && log.rows.every((row) => row.archived) && !log.deleting.some((row) => row.movedTo);
+        expect(shards.every(isListed), 'a manifest lists all segments').toBe(true);
+        expect(lines(await archive('cat', 'audit'))).toHaveLength(until);
+      }, ARCHIVE_WAIT_OPTIONS);
       // the segments that a merge has replaced would otherwise stay until the next start
       await vi.waitFor(async () => {
         const isBusy = ({ log }) =>
           log.copies.isRunning('rewrite') || log.deleting.length + log.moves.routes().length > 0;
-        expect(node.storage.shards(node.storage.topic('audit')).some(isBusy)).toBe(false);
+        expect(shards.some(isBusy)).toBe(false);
         expect((await archive('verify')).out).toContain('No other objects are in the store');
       }, ARCHIVE_WAIT_OPTIONS);
     } finally {
