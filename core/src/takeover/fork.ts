@@ -26,7 +26,7 @@ export function findFork(
   const known = new Set(rows.filter((row) => !isUnsealed(row)).map(({ id, base, end }) => `${id} ${base} ${end}`));
   const unknown = listed.filter(({ id, base, end }) => !known.has(`${id} ${base} ${end}`));
   for (const row of rows.toSorted((a, b) => a.base - b.base || b.seq - a.seq)) {
-    const segment = firstOverlap(unknown, row);
+    const segment = firstOverlap(row.base === divergedAt ? listed : unknown, row);
     if (segment === undefined || row.end === row.base) continue;
     if (row.base === divergedAt) return { segment, end: row.base };
     const changes = [...epochsOf(row), ...epochsOf(segment)]

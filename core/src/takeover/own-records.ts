@@ -15,6 +15,8 @@ import { type BatchSource, recordsDiffer } from './record-comparison.ts';
 import { type ClusterAccess, inspectRemote, RETRY_MS, readStored, replayed } from './stored-segments.ts';
 
 export interface Access extends ClusterAccess {
+  /** The instance to which the topic appends. */
+  readonly engine: string;
   /** In monotonic ms. */
   readonly retriesUntil: number;
   /** The nodes that had not answered by then. They are not asked again. */
@@ -77,18 +79,21 @@ export async function unhidden(access: Access, rows: Rows, listed: Listed, end: 
 }
 
 /**
- * The base of the first segment on a disk whose offsets the manifest has for other records. A backup that starts
- * without its store appends in the same epoch as the original did.
+ * The base of the first segment whose offsets the manifest has for other records. A backup that starts without its
+ * store, or with its current generation, can append in the same epoch as the original did.
  */
 export async function divergesFrom(access: Access, rows: Rows, listed: Listed): Promise<number | undefined> {
-  for (const row of liveSegments(rows)) {
+  const live = liveSegments(rows);
+  for (const [at, row] of live.entries()) {
     const segment = firstOverlap(listed, row);
     if (segment === undefined || row.state === 'LOST' || row.end <= row.base) continue;
-    if (access.hasManifest(row.instance)) continue;
+    const isOnDisk = !access.hasManifest(row.instance);
+    // reading a store costs more, and a copy's first append always begins an epoch
+    if (!isOnDisk && (row.instance !== access.engine || row.epoch === live[at - 1]?.epoch)) continue;
     const range = { base: Math.max(row.base, segment.base), end: Math.min(row.end, segment.end) };
     const differs = (theirs: SegmentReader) => readOwn(access, row, (own) => recordsDiffer(own, theirs, range));
     // compaction may have left nothing to compare, or the node may be down
-    const isYounger = (row.openedAt ?? 0) > segment.appendMaxTs + CLOCK_STEP_MS;
+    const isYounger = isOnDisk && (row.openedAt ?? 0) > segment.appendMaxTs + CLOCK_STEP_MS;
     if ((await readListed(access, segment, differs)) ?? isYounger) return row.base;
   }
   return undefined;

@@ -64,7 +64,6 @@ export interface ResumeOptions extends ClusterAccess {
 
 interface TopicOptions extends ResumeOptions, Access {
   readonly topicId: string;
-  readonly engine: string;
   readonly name: string;
   readonly isMirror: boolean;
   /** By shard, if the topic was a mirror: where the source's records end. */
@@ -136,13 +135,16 @@ async function resumeFromManifests(options: TopicOptions, archived: ArchivedShar
   let nextSeq = Math.max(head.nextSeq, archived.nextSeq);
   const byId = new Map(rows.map((row) => [row.id, row]));
   const listed: SegmentRow[] = [];
+  const inPlace = new Map<string, ArchivedSegment>();
   for (const segment of segments) {
     const row = toSealedRow(segment, options);
     const part = fork?.segment === segment ? fork : undefined;
     // after a fork, both sides may have used the same id
-    if (part === undefined && isOwnFolder(tierOf(segment)) && isSameSegment(byId.get(row.id) ?? row, row))
+    const keepsId = !inPlace.has(row.id) && isSameSegment(byId.get(row.id) ?? row, row);
+    if (part === undefined && isOwnFolder(tierOf(segment)) && keepsId) {
+      inPlace.set(row.id, segment);
       listed.push(row);
-    else {
+    } else {
       const { reader } = tierOf(segment);
       const state = await withReader(reader.openReader(segment.place), (opened) => opened.state());
       const source = { state, batches: () => archivedBatches(reader, [segment], 0), tail: part?.tail, isWhole: !part };
@@ -158,7 +160,7 @@ async function resumeFromManifests(options: TopicOptions, archived: ArchivedShar
     ),
   );
   const garbage = [...needless].filter((one) => isOwnFolder(tierOf(one)));
-  const used = [...segments.filter(({ id }) => ids.has(id)), ...garbage];
+  const used = [...inPlace.values()].filter(({ id }) => ids.has(id)).concat(garbage);
   const deleting = garbage.map(
     (one): SegmentRow => ({ ...toSealedRow(one, options), state: 'DELETING', deleteAfter: 0 }),
   );

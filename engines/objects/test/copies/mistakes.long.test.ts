@@ -20,6 +20,12 @@ const TOPICS = {
 
 test.each(SEEDS)('acknowledged records survive mistakes in a row (seed %i)', (one) => simulate(one), 5 * MINUTE);
 
+test.each([
+  ['the same offsets and epoch', 2070993560],
+  ['the same offsets, epoch and segment id', 2070993571],
+  ['one segment id for different offsets', 2070993566],
+])('the original keeps its records if a copy has used %s', { timeout: 5 * MINUTE }, (_, one) => simulate(one));
+
 test.each(['leases', 'resume'])('the simulation fails without %s', { timeout: 5 * MINUTE }, async (without) => {
   const all = async () => {
     for (const one of SEEDS) await simulate(one, without);
