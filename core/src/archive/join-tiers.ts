@@ -38,9 +38,12 @@ export function joinTiers<Tier extends { readonly manifest: ArchiveManifest }>(
 export function tierLookup<Tier extends { readonly manifest: ArchiveManifest }>(
   tiers: readonly Tier[],
 ): (segment: ArchivedSegment) => Tier {
-  const byId = new Map(tiers.flatMap((tier) => segmentsIn(tier.manifest).map(({ id }) => [id, tier] as const)));
-  return ({ id }) => {
-    const tier = byId.get(id);
+  const all = tiers.flatMap((tier) => segmentsIn(tier.manifest).map(({ id, base }) => ({ id, base, tier })));
+  const byId = Map.groupBy(all, ({ id }) => id);
+  return ({ id, base }) => {
+    // a node and its copy may have used one id for different offsets
+    const found = byId.get(id) ?? [];
+    const tier = (found.findLast((one) => one.base === base) ?? found.at(-1))?.tier;
     if (tier === undefined) throw new Error(`no manifest lists segment ${id}`);
     return tier;
   };
