@@ -42,6 +42,7 @@ export async function verifySnapshot(
 }
 
 /** Whether later snapshots will know of the damage that was found through this folder. */
-export function isDamageRecorded({ marks }: SnapshotFolder): boolean {
+export function isDamageRecorded(folder: SnapshotFolder): boolean {
+  const { marks } = folder;
   return marks.found.size > 0 && !marks.hasFailed;
 }
