@@ -13,7 +13,7 @@ import { RobustError, StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import type { Storage } from '../storage-interface.ts';
 import type { Clock, Random } from '../world.ts';
-import { snapshotsIn } from './catalog.ts';
+import { allSnapshotsIn } from './catalog.ts';
 import { type AskNodes, type Cut, cutLogs, isDisturbed, shardKey, snapshotDisturbedError, whileHeld } from './cut.ts';
 import { isDamage } from './damage-marks.ts';
 import { BlobWriter, SnapshotFolder } from './folder.ts';
@@ -134,11 +134,12 @@ async function throwIfNameTaken(folder: SnapshotFolder, name: string): Promise<v
 
 /**
  * The topics of the newest snapshot, by id. They are used only to avoid copying data again, so damaged entries are
- * ignored. Their lists are read too, so that damage is marked before any file is reused.
+ * ignored. Their lists are read too, so that damage is marked before any file is reused. They are not kept, so that
+ * only the topics that are being copied have their segments in memory.
  */
 async function earlierTopics(folder: SnapshotFolder): Promise<Map<string, SavedTopic>> {
   const topics = new Map<string, SavedTopic>();
-  const newest = (await snapshotsIn([folder])).findLast(({ manifest }) => !('scheduled' in manifest))?.manifest;
+  const newest = (await allSnapshotsIn([folder])).findLast(({ manifest }) => !('scheduled' in manifest))?.manifest;
   if (newest === undefined || newest instanceof RobustError) return topics;
   try {
     for await (const topic of folder.topics(newest)) topics.set(topic.id, topic);

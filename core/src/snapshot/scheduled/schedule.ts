@@ -12,7 +12,7 @@ import { errorMessage } from '../../error-message.ts';
 import { isStorageError, messageWithHint, RobustError } from '../../errors.ts';
 import { servicesOf } from '../../shared-services.ts';
 import type { Logger } from '../../world.ts';
-import { foldersIn, isUnreadable, snapshotsIn } from '../catalog.ts';
+import { allSnapshotsIn, foldersIn, isUnreadable } from '../catalog.ts';
 import { snapshotDisturbedError } from '../cut.ts';
 import { isDamage } from '../damage-marks.ts';
 import { SnapshotFolder } from '../folder.ts';
@@ -168,14 +168,16 @@ export class SnapshotSchedule {
     const series = new Series(this.#options, () => this.#folder ?? folder);
     const { newest, damaged = [] } = this.row ?? {};
     for (const file of damaged) series.inventory.damaged.add(file);
+    // listed first, so that a store that is down is not taken for a damaged snapshot
+    const names = await folder.names();
     try {
       if (newest !== undefined && !newest.isDamaged) await series.continueFrom(folder, newest.name);
     } catch (error) {
-      if (!isUnreadable(error) && !(error instanceof RobustError && error.code === 'SNAPSHOT_UNKNOWN')) throw error;
+      const isDeleted = error instanceof RobustError && error.code === 'SNAPSHOT_UNKNOWN';
+      if (!isDeleted && !isDamage(error) && !isUnreadable(error)) throw error;
       await this.#record({ newest: undefined });
     }
     // the next sequence number must also exceed those of a history that Meta has gone back from
-    const names = await folder.names();
     if (names.some((name) => SCHEDULED_NAME.test(name) && name > (series.previous?.name ?? '')))
       await series.inventory.update(folder, new Set(names));
     return series;
@@ -205,7 +207,7 @@ export class SnapshotSchedule {
       for (const folder of await foldersIn(store, cluster)) {
         const files = await store.list(folder.path('manifests'));
         if (files.some((file) => readPin(file, clock.wall())?.isExpired === false)) continue;
-        const expired = (await snapshotsIn([folder])).flatMap(({ name, manifest: old }) =>
+        const expired = (await allSnapshotsIn([folder])).flatMap(({ name, manifest: old }) =>
           ('scheduled' in old || (isDamage(old) && SCHEDULED_NAME.test(name))) &&
           timeOfName(name) < deletionTime(clock) - keepMs
             ? name

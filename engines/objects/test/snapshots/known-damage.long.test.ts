@@ -6,6 +6,11 @@ import { keysOf, open } from './world.ts';
 
 const marksIn = ({ files }) => [...files.keys()].filter((name) => name.includes('_damaged'));
 
+function failReads(backup, file) {
+  backup.before = (method, path) =>
+    method === 'get' && path === file && Promise.reject(new StorageError('IO_ERROR', 'bad'));
+}
+
 async function verifyNewest(backup) {
   const { folder, manifest } = (await backup.snapshots()).at(-1);
   return await verifySnapshot(folder, manifest);
@@ -66,9 +71,7 @@ test.each(['flipped', 'unreadable', 'deleted'])(
     const [file] = holding('precious');
     backup.files.get(file)[70] ^= 1;
     if (how === 'deleted') backup.files.delete(file);
-    if (how === 'unreadable')
-      backup.before = (method, name) =>
-        method === 'get' && name === file && Promise.reject(new StorageError('IO_ERROR', 'bad'));
+    if (how === 'unreadable') failReads(backup, file);
     expect(await verifyNewest(backup).catch((error) => [error])).toHaveLength(1);
     await pass();
     const { manifest } = (await backup.snapshots())[before];
@@ -121,9 +124,7 @@ test.each(['manifest', 'list', 'sector'])('a snapshot with a bad %s keeps its fi
     await expect(clock.run(pruneSnapshots(folder, [], cluster))).rejects.toMatchObject({
       hint: expect.stringContaining(`snapshot delete ${name}`),
     });
-  if (part === 'sector')
-    backup.before = (method, path) =>
-      method === 'get' && path === file && Promise.reject(new StorageError('IO_ERROR', 'bad'));
+  if (part === 'sector') failReads(backup, file);
   cluster.running[0].process.kill();
   await cluster.start(1);
   await pass(3 * MINUTE);
@@ -131,4 +132,30 @@ test.each(['manifest', 'list', 'sector'])('a snapshot with a bad %s keeps its fi
   expect(await keysOf(await backup.restored({ until: manifest.takenAt, files }), 'orders')).toEqual(['precious']);
   for (let hours = 0; hours < 30; hours += 6) await skip(6 * HOUR);
   expect([holding('precious'), backup.files.has(file), marksIn(backup)]).toEqual([[], false, []]);
+});
+
+test.each(['manifest', 'list'])('the schedule resumes although the newest %s has a bad sector', async (part) => {
+  const { cluster, backup, write, pass } = await open({ orders: {} });
+  await write('orders', 'before');
+  await pass();
+  const { folder, name, manifest } = (await backup.snapshots()).at(-1);
+  const file = part === 'manifest' ? folder.path('manifests', name) : folder.path('packs', manifest.topics[0].pack);
+  failReads(backup, file);
+  cluster.running[0].process.kill();
+  await cluster.start(1);
+  await write('orders', 'after');
+  await pass(3 * MINUTE);
+  const files = new Map(backup.files);
+  files.delete(file);
+  backup.before = () => {};
+  expect(await keysOf(await backup.restored({ files }), 'orders')).toEqual(['before', 'after']);
+});
+
+test('a bad sector in a manifest does not prevent manual snapshots', async () => {
+  const { backup, write, take } = await withManualSnapshot();
+  failReads(backup, (await backup.snapshots())[0].folder.path('manifests', 'one'));
+  await write('orders', 'later');
+  await take('two');
+  backup.before = () => {};
+  expect(await keysOf(await backup.restored(), 'orders')).toEqual(['precious', 'later']);
 });
