@@ -1,5 +1,5 @@
 import type { StoredPrincipal } from '@robustmq/broker-common/internal';
-import { type BrokerContext, isStorageError, type Meta, Pace } from '@robustmq/core';
+import { type BrokerContext, isStorageError, type Meta, Pace, type Topic } from '@robustmq/core';
 import { holdOn, Loop, tableSettingsOf } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { FieldTable } from '../model/message.ts';
@@ -41,6 +41,7 @@ import { PolicyUpdates } from './policies/updates.ts';
 import { inUse, vhostDeletedError } from './refusals.ts';
 import type { AddMqtt } from './routed.ts';
 import { type Change, HEAD_KEY, MAX_DELETES_PER_COMMIT, TopologyRows } from './rows.ts';
+import { ShadowedQueues } from './shadowed-queues.ts';
 import { SharedCommits } from './shared-commits.ts';
 import { UnfinishedQueues } from './unfinished-queues.ts';
 import { Usage } from './usage.ts';
@@ -88,8 +89,6 @@ export class Topology {
   readonly #peerCheck: Loop;
   readonly #repairs: Loop;
   readonly #drainCheck: Loop;
-  /** This node's in-memory queues that have lost their names. One that regains its name still lacks its bindings. */
-  readonly #draining = new Set<KnownQueue>();
   #unregisterService: (() => void) | undefined;
   #isClosed = false;
 
@@ -113,8 +112,12 @@ export class Topology {
       identityOf: (entry) => this.catalog.identityOf(entry),
       isClosed: () => this.#isClosed,
     });
+    const shadowed = new ShadowedQueues(ctx, this.catalog, {
+      dropBindingsOf: (id) => this.#dropBindingsOf(id),
+      deleteQueue: (queue) => this.deleteQueue(queue),
+    });
     this.#peerCheck = this.#maintenance('amqp-peer-check', PEER_CHECK_INTERVAL_MS, () => this.#memory.check());
-    this.#drainCheck = this.#maintenance('amqp-drain-check', PEER_CHECK_INTERVAL_MS, () => this.#drainShadowed());
+    this.#drainCheck = this.#maintenance('amqp-drain-check', PEER_CHECK_INTERVAL_MS, () => shadowed.drain());
     this.#repairs = this.#maintenance('amqp-repair', REPAIR_INTERVAL_MS, () => this.repair());
   }
 
@@ -336,7 +339,7 @@ export class Topology {
 
   /** Does not wait for a table to copy the queue's topic. If the rest of the deletion fails, `repair` finishes it. */
   deleteUnusedQueue(queue: QueueIdentity): Promise<void> {
-    const topic = this.#ctx.storage.topic(queue.separateTopic ?? this.store.topicOf(queue.vhost, queue.name));
+    const topic = this.#topicOf(queue);
     if (topic === undefined || tableSettingsOf(topic.settings) === undefined) return this.deleteQueue(queue);
     return new Promise((resolve, reject) => void this.deleteQueue(queue, resolve).then(resolve, reject));
   }
@@ -453,24 +456,6 @@ export class Topology {
     }
   }
 
-  /** Unbinds this node's shadowed queues, and deletes each once its consumers have drained it or left. */
-  async #drainShadowed(): Promise<void> {
-    const { node, logger } = this.#ctx;
-    for (const known of this.catalog.shadowed) if (known.identity.node === node.id) this.#draining.add(known);
-    for (const known of this.#draining) {
-      const { id, name, identity, queue } = known;
-      await this.#dropBindingsOf(id);
-      if (this.catalog.byId(id) === known) {
-        const { messages, unacknowledged, consumers } = await queue.counts({ isUse: false });
-        if (unacknowledged > 0 || (messages > 0 && consumers > 0)) continue;
-        await this.deleteQueue(identity);
-        const about = { vhost: identity.vhost, queue: name, messages };
-        logger.warn(about, 'an in-memory AMQP queue was deleted, because another node has declared the same name');
-      }
-      this.#draining.delete(known);
-    }
-  }
-
   async #addLocal(entry: QueueEntry): Promise<void> {
     await this.store.create(this.catalog.identityOf(entry));
     this.#memory.set(entry.id, { ...entry, declaredAt: this.#ctx.clock.wall() });
@@ -520,9 +505,13 @@ export class Topology {
   }
 
   /** Whether a restore has brought back a deleted queue, and the messages of the next one with that name. */
-  #wasReplaced({ vhost, name, id, separateTopic }: QueueEntry): boolean {
-    const topic = this.#ctx.storage.topic(separateTopic ?? this.store.topicOf(vhost, name));
-    return topic !== undefined && holdOn(topic)?.replaces === id;
+  #wasReplaced(queue: QueueEntry): boolean {
+    const topic = this.#topicOf(queue);
+    return topic !== undefined && holdOn(topic)?.replaces === queue.id;
+  }
+
+  #topicOf({ vhost, name, separateTopic }: QueueEntry | QueueIdentity): Topic | undefined {
+    return this.#ctx.storage.topic(separateTopic ?? this.store.topicOf(vhost, name));
   }
 
   #hasBothEnds({ source, destination }: Pick<BindingEntry, 'source' | 'destination'>): boolean {
