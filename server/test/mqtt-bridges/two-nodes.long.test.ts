@@ -45,14 +45,20 @@ test.each(VERSIONS)('with %s and overlapping rules, each message crosses once', 
   const topic = `${name}/a`;
   const properties = { responseTopic: 'r', correlationData: Buffer.from('c'), userProperties: { unit: 'C' } };
   const texts = ['out', 'in', 'out again', 'in again'];
-  for (const [at, text] of texts.entries()) {
-    await (at % 2 === 0 ? here : there).client.publishAsync(topic, text, { qos: 1, retain: true, properties });
-    for (const side of [here, there]) await expect.poll(() => payloads(side, topic)).toEqual(texts.slice(0, at + 1));
-  }
-  for (const { packets } of [here, there])
-    for (const packet of packets.filter((one) => one.topic === topic))
-      expect(packet).toMatchObject({ retain: true, ...(name === 'mqttv50' && { properties }) });
+  const takeTurns = async (retain, received) => {
+    for (const side of [here, there]) side.packets.length = 0;
+    for (const [at, text] of texts.entries()) {
+      await (at % 2 === 0 ? here : there).client.publishAsync(topic, text, { qos: 1, retain, properties });
+      for (const side of [here, there]) await expect.poll(() => received(side, topic)).toEqual(texts.slice(0, at + 1));
+    }
+    for (const { packets } of [here, there])
+      for (const packet of packets.filter((one) => one.topic === topic))
+        expect(packet).toMatchObject({ retain, ...(name === 'mqttv50' && { properties }) });
+  };
+  await takeTurns(false, payloads);
   await edge.until(name, { sent: 2, received: 2, dropped: 0 });
+  // the exchange of retained messages may still be running, and can repeat the latest one
+  await takeTurns(true, (side) => payloads(side, topic).filter((text, at, all) => text !== all[at - 1]));
 });
 
 test('messages do not loop between two nodes that bridge to each other', async () => {

@@ -22,6 +22,8 @@ export interface Replay {
   readonly filters: readonly string[];
   /** Whether the first message of a name is taken for the replayed one even if the name is new on this connection. */
   readonly isExpected: boolean;
+  /** Whether its SUBACK has arrived. */
+  isAcknowledged?: boolean;
 }
 
 /**
@@ -64,7 +66,9 @@ export class RetainedLedger {
     const isReplayed =
       !entry.wasReplayed && this.replay?.filters.some((one) => filterMatches(one, packet.topic)) === true;
     if (isReplayed || !entry.wasReceived) this.arrivals++;
-    entry.wasReplayed ||= isReplayed;
+    // a change that precedes the SUBACK was already on its way, and the replay will repeat it
+    const isEarly = !this.replay?.isAcknowledged && !hasReturned && digest !== entry.here;
+    entry.wasReplayed ||= isReplayed && !isEarly;
     const isKnown = this.replay?.isExpected || entry.wasReceived || entry.sent !== undefined;
     const isRepeated = isReplayed && isKnown && packet.properties.messageExpiry === undefined;
     if (digest === entry.here && (hasReturned || isRepeated)) {
@@ -76,7 +80,7 @@ export class RetainedLedger {
     if (hasReturned && !(isReplayed && (hasCrossed || entry.here === undefined))) return false;
     entry.here = digest;
     entry.wasReceived = true;
-    entry.isSettled = entry.wasReplayed || entry.sent === undefined;
+    entry.isSettled = isReplayed || entry.wasReplayed || entry.sent === undefined;
     return true;
   }
 

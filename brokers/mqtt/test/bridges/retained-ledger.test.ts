@@ -10,6 +10,10 @@ test.each([
   ['a change that was not queued arrives', 'found x, replay, in y', 'y', false],
   ['a value that the other broker lacks is sent', 'found x, replay', '', true],
   ['the replay does not undo a change made during it', 'found x, replay, out y, in x', '', false],
+  ['a change that crosses the subscription is stored once', 'subscribe, in x, replay, in x', 'x', false],
+  ['its replay does not undo a later change of ours', 'subscribe, in x, out y, replay, in x', 'x', false],
+  ['a live message passes after a replayed change', 'found x, replay, in y, in y', 'yy', false],
+  ['a live message passes after a replay before the SUBACK', 'found x, subscribe, in x, replay, in x', 'x', false],
   ['our change wins if both sides have changed', 'found x, out x, in y, replay, back x', 'yx', false],
   ['their change wins over our deletion', 'out , in y, replay', 'y', true],
   ['an outdated value of ours is replaced', 'found y, replay, back x', '', true],
@@ -17,7 +21,8 @@ test.each([
   const ledger = new RetainedLedger(5);
   let [stored, here] = ['', ''];
   for (const [step, text] of steps.split(', ').map((one) => one.split(' '))) {
-    if (step === 'replay') ledger.replay = { filters: ['#'], isExpected: true };
+    if (step === 'subscribe' || step === 'replay')
+      ledger.replay = { filters: ['#'], isExpected: true, isAcknowledged: step === 'replay' };
     else if (step === 'found') ledger.found(value(text));
     else if (step === 'out') ledger.sent(value(text));
     else if (ledger.received('a', value(text), step === 'back')) stored += text;
