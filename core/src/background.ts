@@ -79,6 +79,7 @@ export class Background {
   /** The subjects are names of instances. */
   readonly #drops: Lanes<string>;
   readonly #reliefs: Lanes<string>;
+  #repeatedUpkeep: Promise<void> | undefined;
   #expeditedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: BackgroundOptions) {
@@ -287,6 +288,14 @@ export class Background {
       if (!isStorageError(error, 'CLOSED', 'NOT_OWNER'))
         this.#environment.logger.warn({ shard: log.where, err: error }, 'upkeep failed');
     }
+    if (this.#environment.pause.isBrieflyPaused) this.#repeatedUpkeep ??= this.#repeatUpkeep();
+  }
+
+  /** Upkeep skips retention and compaction during a scheduled snapshot, and its next round may meet the next one. */
+  async #repeatUpkeep(): Promise<void> {
+    await this.#environment.pause.briefPauseEnded(this.#stopping.signal);
+    this.#repeatedUpkeep = undefined;
+    if (!this.#stopping.signal.aborted) this.run('upkeep');
   }
 
   async #repair(log: ShardLog, progress: () => void): Promise<void> {

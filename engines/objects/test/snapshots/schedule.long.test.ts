@@ -332,3 +332,19 @@ test.each([100, 6000])('a purge never overtakes a copy unreported (%i ms for eac
   expect(await keysOf(restored, name)).toEqual(ms === 100 ? cuts.slice(-1) : []);
   expect(restored.unrestored).toMatchObject(ms === 100 ? [] : [{ topic: name, cause: 'unread' }]);
 });
+
+test('retention that falls into the pause of a snapshot does not wait for the next round', async () => {
+  const { cluster, storage, write, pass, skip } = await open(
+    { short: { retention: { ms: MINUTE } } },
+    { everyMs: DAY },
+  );
+  await write('short', 'key');
+  await pass(10_000);
+  const request = { holder: 'schedule', briefMs: 2 * HOUR };
+  storage().pauseForSnapshot({ ...request, type: 'pause', compaction: true });
+  await skip(HOUR);
+  expect(await keysOf({ cluster }, 'short')).toEqual(['key']);
+  storage().pauseForSnapshot({ ...request, type: 'resume' });
+  await pass(500);
+  expect(await keysOf({ cluster }, 'short')).toEqual([]);
+});
