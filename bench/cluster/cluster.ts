@@ -89,8 +89,11 @@ async function compare(topic: string, work: Workload, method: Method): Promise<v
   const sides = await Array.fromAsync(systems, async ([name, system]) => {
     const leaders = await system.topic(topic, work.partitionsEach);
     return processSide(system.label ?? name, system.pids, async (seconds) => {
+      await system.place?.(topic, work.partitionsEach);
       const before = cpuSeconds(system);
-      const { bytes, figures } = await work.run(leaders, seconds);
+      const { bytes, figures } = await work.run(leaders, seconds).catch((cause: unknown) => {
+        throw new Error(`A turn of ${name} failed`, { cause });
+      });
       return { ...figures, 'CPU s/GB': ((cpuSeconds(system) - before) * 1e9) / bytes };
     });
   });

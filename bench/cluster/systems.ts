@@ -22,6 +22,8 @@ export interface System {
   readonly pids: readonly number[];
   /** Creates a topic in which each broker leads `partitionsEach` partitions. */
   topic(name: string, partitionsEach: number): Promise<Leader[]>;
+  /** Moves the topic's partitions back, in case the load on another system has caused a failover in this one. */
+  place?(name: string, partitionsEach: number): Promise<unknown>;
 }
 
 const NODES = 3;
@@ -45,7 +47,11 @@ export type Start = (folder: string, stack: AsyncDisposableStack) => Promise<Sys
 export function journal(bin?: string): Start {
   return async (folder, stack) => {
     const nodes = await startCluster(folder, stack, SETS, bin);
-    return { pids: nodes.ids.map((id) => nodes.node(id).pid), topic: (name, each) => journalTopic(nodes, name, each) };
+    return {
+      pids: nodes.ids.map((id) => nodes.node(id).pid),
+      topic: (name, each) => journalTopic(nodes, name, each),
+      place: (name, each) => placeShards(nodes, name, each),
+    };
   };
 }
 
@@ -121,13 +127,17 @@ export async function startCluster(
 
 /** See {@link System.topic}. */
 export async function journalTopic(nodes: ClusterNodes, name: string, each: number): Promise<Leader[]> {
-  const ownerOf = (shard: number): number => 1 + (shard % NODES);
   // balance now, or the cluster would do so in the middle of a measurement
   await until(
     'the cluster to be balanced',
     async () => JSON.parse(await nodes.admin(1, 'POST', 'cluster/balance')).moving === 0,
   );
   await create(nodes.portsOf(1).kafka, name, NODES * each, DEFAULT_REPLICAS);
+  return await placeShards(nodes, name, each);
+}
+
+async function placeShards(nodes: ClusterNodes, name: string, each: number): Promise<Leader[]> {
+  const ownerOf = (shard: number): number => 1 + (shard % NODES);
   for (let shard = 0; shard < NODES * each; shard++)
     await nodes.admin(1, 'POST', 'cluster/move', { topic: name, shard, to: ownerOf(shard) });
   return await Array.fromAsync(nodes.ids, (id) =>
