@@ -53,9 +53,10 @@ test('logs and positions equal those of Apache Kafka, and continue at its offset
 });
 
 test('a producer with an id of the source loses no record, also after kill -9 and after a restore', async () => {
+  const timestamp = Date.now();
   const sendAs = async (port: number, id: number): Promise<number> => {
     using writer = await Writer.open(port);
-    return await writer.send('ids', [`producer-${id}`], { producer: { id, epoch: 0, sequence: 0 } });
+    return await writer.send('ids', [`producer-${id}`], { timestamp, producer: { id, epoch: 0, sequence: 0 } });
   };
   using source = await Writer.open(kafka.port);
   await source.create('ids');
