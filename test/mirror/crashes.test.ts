@@ -41,6 +41,9 @@ async function runWithCrashes(nodes: ClusterNodes, all: readonly Logs[]): Promis
   const topics = all.flatMap((logs) => logs.topics);
   await whileWriting(all, async () => {
     await untilAllAdvance(nodes, 1, topics);
+    // node 1 began to copy before the others had joined, so its first segments have one replica
+    if (nodes.ids.length > 1)
+      await until('all replicas', async () => (await nodes.status(1)).replicas?.underReplicated === 0);
     for (const id of nodes.ids) {
       await nodes.node(id).kill();
       const [survivor] = nodes.others(id);
