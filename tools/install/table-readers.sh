@@ -46,7 +46,7 @@ fi
 
 if [ "${1:-}" = spark ] && [ ! -f "$home/spark-$spark-$iceberg" ]; then
   echo "fetching Spark $spark"
-  "$home/bin/pip" install --quiet --disable-pip-version-check "pyspark==$spark"
+  "$home/bin/python" -m pip install --quiet --disable-pip-version-check "pyspark==$spark"
   fetch_jars "org.apache.iceberg:iceberg-aws-bundle:$iceberg"
   touch "$home/spark-$spark-$iceberg"
 fi
