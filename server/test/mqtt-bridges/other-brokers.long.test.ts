@@ -102,7 +102,8 @@ test("messages keep to the other broker's limits, and those that it refuses are 
   expect(brokers.picky.received('publish').map(({ qos, retain }) => `${qos} ${retain}`)).toEqual(
     Array(3).fill('1 false'),
   );
-  expect([await dropped('picky', 'out', 'refused'), await dropped('picky', 'out', 'too_large')]).toEqual([1, 1]);
+  // a drop is counted once its dead letter is stored, and later messages do not wait for that
+  for (const reason of ['refused', 'too_large']) await expect.poll(() => dropped('picky', 'out', reason)).toBe(1);
 });
 
 test('with dropRefusedAfterMs, a message that the other broker keeps refusing or closing on is dropped', async () => {
