@@ -178,7 +178,10 @@ async function runSeeds({ what, run }) {
   console.log(`${what}: ${seeds} seeds in ${Math.round((performance.now() - started) / 1000)} s`);
 }
 
-async function catchMutants({ run, mutants: { folder, entry, all } }) {
+async function catchMutants({ what, run, mutants: { folder, entry, all } }) {
+  // a simulation that always fails would seem to detect every mutant
+  const [fault] = all.length > 0 ? (await run(first)).violations : [];
+  if (fault !== undefined) throw new Error(`${what}: seed ${first} fails without a mutant: ${fault}`);
   for (const mutant of all) {
     const detection = await withBrokenCopy(folder, mutant, entry, async (source, copy) => {
       for (let seed = first; seed < first + seeds; seed++) {

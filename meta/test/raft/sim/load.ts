@@ -1,5 +1,6 @@
 import { registerHooks } from 'node:module';
 import { basename } from 'node:path';
+import { LevelWrites } from '@robustmq/core/internal';
 
 const META = new URL('../../../', import.meta.url).href;
 const MEMORY_LEVEL = new URL('./memory-level.ts', import.meta.url).href;
@@ -9,6 +10,8 @@ const MEMORY_LEVEL = new URL('./memory-level.ts', import.meta.url).href;
  * @param copy a folder next to `src` with a mutated copy of the source to run instead
  */
 export async function loadMetaWorld(copy = '') {
+  // that database has no directory to sync
+  LevelWrites.prototype.run = async (write) => void (await write());
   const hooks = registerHooks({
     resolve: (specifier, context, next) => {
       const found =
