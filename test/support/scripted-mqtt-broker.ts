@@ -12,6 +12,7 @@ export async function scriptedBroker({
   tls = undefined,
   connack = () => ({}),
   onPublish = () => 0,
+  onSubscribe = (_packet, suback) => suback(),
   hasQos2 = false,
   grant = ({ topic, qos }) => (topic.startsWith('denied/') ? 0x87 : qos),
 } = {}) {
@@ -32,7 +33,8 @@ export async function scriptedBroker({
         Object.assign(broker, { send, socket });
         send({ cmd: 'connack', returnCode: 0, reasonCode: 0, sessionPresent: false, ...connack(packet) });
       }
-      if (cmd === 'subscribe') send({ cmd: 'suback', messageId, granted: packet.subscriptions.map(grant) });
+      if (cmd === 'subscribe')
+        onSubscribe(packet, () => send({ cmd: 'suback', messageId, granted: packet.subscriptions.map(grant) }));
       if (cmd === 'pingreq') send({ cmd: 'pingresp' });
       if (cmd === 'pubrel' && hasQos2)
         send({ cmd: 'pubcomp', messageId, reasonCode: unreleased.delete(messageId) ? 0 : 0x92 });

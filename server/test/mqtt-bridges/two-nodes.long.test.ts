@@ -6,7 +6,8 @@ import { freePort } from '../../../test/support/free-port.ts';
 const [edge, hub] = [new BridgeSite(), new BridgeSite()];
 edge.ports = { mqtt: await freePort() };
 hub.ports = { mqtt: await freePort() };
-const [link, silentLink] = [await Link.open(hub.port), await Link.open(hub.port)];
+const [link, silentLink, lateLink] = [await Link.open(hub.port), await Link.open(hub.port), await Link.open(hub.port)];
+lateLink.cut();
 const both = (pattern, more = {}) => ({ pattern, direction: 'both', ...more });
 const toHub = (name, topics, more = {}) => ({ name, address: `127.0.0.1:${hub.port}`, topics, ...more });
 const circle = [{ pattern: 'circle/out' }, both('circle/both'), { pattern: 'growing/#', remotePrefix: 'growing/' }];
@@ -14,7 +15,12 @@ const VERSIONS = ['mqttv50', 'mqttv311'];
 const overlapping = (name) => [both(`${name}/#`), { pattern: `${name}/+`, direction: 'in' }, { pattern: `${name}/a` }];
 const outage = (topics) => toHub('outage', topics, { address: link.address });
 const bridges = [
-  ...VERSIONS.map((protocolVersion) => toHub(protocolVersion, overlapping(protocolVersion), { protocolVersion })),
+  ...VERSIONS.map((name) =>
+    toHub(name, [...overlapping(name), { pattern: `marker/${name}` }], {
+      protocolVersion: name,
+      address: lateLink.address,
+    }),
+  ),
   toHub('circle', circle),
   toHub('silent', [{ pattern: 'silent/#' }], { address: silentLink.address, keepAliveMs: 1000 }),
   toHub('short', [{ pattern: 'short/#' }], { address: link.address }),
@@ -37,28 +43,32 @@ const payloads = ({ packets }, name) =>
 const distinct = (watcher, name) => [...new Set(payloads(watcher, name))];
 
 afterAll(async () => {
-  for (const one of [here, there, edge, hub, link, silentLink]) await one.close();
+  for (const one of [here, there, edge, hub, link, silentLink, lateLink]) await one.close();
+});
+
+// first, because this ends the exchange of retained messages, which can repeat those of the next test
+test('a new connection sends a retained message again', async () => {
+  for (const name of VERSIONS) await here.client.publishAsync(`marker/${name}`, 'x', { qos: 1, retain: true });
+  lateLink.restore();
+  for (const name of VERSIONS) await edge.until(name, { sent: 1, lag: 0 });
+  lateLink.cut();
+  lateLink.restore();
+  for (const name of VERSIONS) await expect.poll(() => payloads(there, `marker/${name}`)).toHaveLength(2);
 });
 
 test.each(VERSIONS)('with %s and overlapping rules, each message crosses once', async (name) => {
-  await edge.until(name, { state: 'connected' });
+  await edge.until(name, { state: 'connected', sent: 2 });
   const topic = `${name}/a`;
   const properties = { responseTopic: 'r', correlationData: Buffer.from('c'), userProperties: { unit: 'C' } };
   const texts = ['out', 'in', 'out again', 'in again'];
-  const takeTurns = async (retain, received) => {
-    for (const side of [here, there]) side.packets.length = 0;
-    for (const [at, text] of texts.entries()) {
-      await (at % 2 === 0 ? here : there).client.publishAsync(topic, text, { qos: 1, retain, properties });
-      for (const side of [here, there]) await expect.poll(() => received(side, topic)).toEqual(texts.slice(0, at + 1));
-    }
-    for (const { packets } of [here, there])
-      for (const packet of packets.filter((one) => one.topic === topic))
-        expect(packet).toMatchObject({ retain, ...(name === 'mqttv50' && { properties }) });
-  };
-  await takeTurns(false, payloads);
-  await edge.until(name, { sent: 2, received: 2, dropped: 0 });
-  // the exchange of retained messages may still be running, and can repeat the latest one
-  await takeTurns(true, (side) => payloads(side, topic).filter((text, at, all) => text !== all[at - 1]));
+  for (const [at, text] of texts.entries()) {
+    await (at % 2 === 0 ? here : there).client.publishAsync(topic, text, { qos: 1, retain: true, properties });
+    for (const side of [here, there]) await expect.poll(() => payloads(side, topic)).toEqual(texts.slice(0, at + 1));
+  }
+  for (const { packets } of [here, there])
+    for (const packet of packets.filter((one) => one.topic === topic))
+      expect(packet).toMatchObject({ retain: true, ...(name === 'mqttv50' && { properties }) });
+  await edge.until(name, { sent: 4, received: 2, dropped: 0 });
 });
 
 test('messages do not loop between two nodes that bridge to each other', async () => {

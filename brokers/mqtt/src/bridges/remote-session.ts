@@ -203,13 +203,7 @@ export class RemoteSession {
       subscribe: (filters) => {
         signal.throwIfAborted();
         const subscribe = encodeSubscribe(this.#freePacketId(), filters, version, () => 'always');
-        return new Promise((resolve) =>
-          this.#request(subscribe, 'suback', () => {
-            // not after the promise, because the replayed messages can be in the same read
-            if (relay.ledger?.replay) relay.ledger.replay.isAcknowledged = true;
-            resolve();
-          }),
-        );
+        return new Promise((resolve) => this.#request(subscribe, 'suback', () => resolve()));
       },
       ping: () => {
         this.#link.write(PINGREQ);

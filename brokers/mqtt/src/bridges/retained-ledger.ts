@@ -11,6 +11,8 @@ interface Entry {
   /** Digests of the value on this broker, and of the last one sent on this connection. */
   here?: number | undefined;
   sent?: number | undefined;
+  /** `sent` is newer than `here`. */
+  isAhead?: boolean;
   wasReceived?: boolean;
   /** The other broker has sent its value, and nothing of ours has crossed it. */
   isSettled?: boolean;
@@ -22,8 +24,6 @@ export interface Replay {
   readonly filters: readonly string[];
   /** Whether the first message of a name is taken for the replayed one even if the name is new on this connection. */
   readonly isExpected: boolean;
-  /** Whether its SUBACK has arrived. */
-  isAcknowledged?: boolean;
 }
 
 /**
@@ -35,6 +35,8 @@ export class RetainedLedger {
   /** Rises with the first message of each name, so it stands still once a replay has ended. */
   arrivals = 0;
   hasSent = false;
+  /** A value of ours was replaced by one that may be older. Only another replay shows which the other broker has. */
+  isInDoubt = false;
   readonly #version: Version;
   readonly #entries = new Map<string, Entry>();
 
@@ -51,6 +53,7 @@ export class RetainedLedger {
     const entry = this.#entryOf(packet.topic);
     this.hasSent = true;
     entry.sent = this.#digestOf(packet);
+    entry.isAhead = true;
     entry.isSettled = false;
     // a replay that is under way still brings the previous value
     if (this.replay === undefined && !entry.wasReceived) entry.here = entry.sent;
@@ -66,9 +69,7 @@ export class RetainedLedger {
     const isReplayed =
       !entry.wasReplayed && this.replay?.filters.some((one) => filterMatches(one, packet.topic)) === true;
     if (isReplayed || !entry.wasReceived) this.arrivals++;
-    // a change that precedes the SUBACK was already on its way, and the replay will repeat it
-    const isEarly = !this.replay?.isAcknowledged && !hasReturned && digest !== entry.here;
-    entry.wasReplayed ||= isReplayed && !isEarly;
+    entry.wasReplayed ||= isReplayed;
     const isKnown = this.replay?.isExpected || entry.wasReceived || entry.sent !== undefined;
     const isRepeated = isReplayed && isKnown && packet.properties.messageExpiry === undefined;
     if (digest === entry.here && (hasReturned || isRepeated)) {
@@ -78,10 +79,24 @@ export class RetainedLedger {
     // A value of our own that differs is outdated, unless it has crossed one from the other broker or we have none.
     const hasCrossed = entry.wasReceived === true && digest === entry.sent;
     if (hasReturned && !(isReplayed && (hasCrossed || entry.here === undefined))) return false;
+    // MQTT does not mark replayed messages, so a live one can have been taken for the replayed one
+    const mayBeReplayed = isReplayed || (this.replay !== undefined && digest === entry.here);
+    const isInDoubt = mayBeReplayed && entry.isAhead === true && digest !== entry.sent;
+    this.isInDoubt ||= isInDoubt;
     entry.here = digest;
+    entry.isAhead = false;
     entry.wasReceived = true;
-    entry.isSettled = isReplayed || entry.wasReplayed || entry.sent === undefined;
+    entry.isSettled = !isInDoubt && (entry.wasReplayed || entry.sent === undefined);
     return true;
+  }
+
+  /** Expects each name once more. The other broker must have answered what was sent. */
+  restartReplay(): void {
+    this.isInDoubt = false;
+    for (const entry of this.#entries.values()) {
+      entry.wasReplayed = false;
+      if (entry.isAhead) entry.here = entry.sent;
+    }
   }
 
   /** Whether the other broker may lack this retained message. */

@@ -10,6 +10,8 @@ const POLL_MS = 200;
 /** A busy link is never quiet. These limit the polls for the other broker's queue, and for a replay. */
 const MAX_QUEUE_POLLS = 50;
 const MAX_REPLAY_POLLS = 3000;
+/** After the last replay, names that are still in doubt get this side's value. */
+const MAX_REPLAYS = 3;
 
 export interface RetainedSyncOptions {
   readonly clock: Clock;
@@ -77,10 +79,15 @@ export class RetainedSync {
     const { ledger, subscribed, subscribe } = this.#options;
     const filters = new Map([...subscribed].filter(([filter]) => isDue(filter) && !this.#done.has(filter)));
     if (filters.size === 0) return;
-    ledger.replay = { filters: [...filters.keys()], isExpected };
-    await subscribe(filters);
-    await this.#quiet(() => ledger.arrivals, MAX_REPLAY_POLLS);
-    ledger.replay = undefined;
+    for (let count = 1; ; count++) {
+      ledger.replay = { filters: [...filters.keys()], isExpected };
+      await subscribe(filters);
+      await this.#quiet(() => ledger.arrivals, MAX_REPLAY_POLLS);
+      ledger.replay = undefined;
+      if (!ledger.isInDoubt || count === MAX_REPLAYS) break;
+      await this.#backlogSent();
+      ledger.restartReplay();
+    }
     for (const filter of filters.keys()) this.#done.add(filter);
   }
 

@@ -10,10 +10,12 @@ test.each([
   ['a change that was not queued arrives', 'found x, replay, in y', 'y', false],
   ['a value that the other broker lacks is sent', 'found x, replay', '', true],
   ['the replay does not undo a change made during it', 'found x, replay, out y, in x', '', false],
-  ['a change that crosses the subscription is stored once', 'subscribe, in x, replay, in x', 'x', false],
-  ['its replay does not undo a later change of ours', 'subscribe, in x, out y, replay, in x', 'x', false],
+  ['a second replay restores a change of ours', 'replay, in x, out y, in x, again, back y', 'xxy', false],
+  ['it does so without loop marks', 'replay, out y, in x, again, in y', 'xy', false],
+  ['it does not repeat a newer value of theirs', 'replay, out y, in x, again, in x', 'x', false],
+  ['it does not repeat a value of ours', 'found x, replay, out y, in x, again, in y', '', false],
+  ['a value that stays in doubt is sent', 'replay, out y, in x', 'x', true],
   ['a live message passes after a replayed change', 'found x, replay, in y, in y', 'yy', false],
-  ['a live message passes after a replay before the SUBACK', 'found x, subscribe, in x, replay, in x', 'x', false],
   ['our change wins if both sides have changed', 'found x, out x, in y, replay, back x', 'yx', false],
   ['their change wins over our deletion', 'out , in y, replay', 'y', true],
   ['an outdated value of ours is replaced', 'found y, replay, back x', '', true],
@@ -21,8 +23,8 @@ test.each([
   const ledger = new RetainedLedger(5);
   let [stored, here] = ['', ''];
   for (const [step, text] of steps.split(', ').map((one) => one.split(' '))) {
-    if (step === 'subscribe' || step === 'replay')
-      ledger.replay = { filters: ['#'], isExpected: true, isAcknowledged: step === 'replay' };
+    if (step === 'replay') ledger.replay = { filters: ['#'], isExpected: true };
+    else if (step === 'again') ledger.restartReplay();
     else if (step === 'found') ledger.found(value(text));
     else if (step === 'out') ledger.sent(value(text));
     else if (ledger.received('a', value(text), step === 'back')) stored += text;

@@ -1,0 +1,58 @@
+/** Retained messages that are published while a bridge's subscription replays them. */
+import { expect, onTestFinished, test } from 'vitest';
+import { BridgeSite, bridgesSetting, Watcher } from '../../../test/support/bridge-site.ts';
+import { scriptedBroker } from '../../../test/support/scripted-mqtt-broker.ts';
+
+/** Stops when the bridge has asked for a replay. The test answers that request, and the broker any later ones. */
+async function untilReplay() {
+  const held = { suback: undefined, retained: undefined };
+  const send = () => broker.send({ cmd: 'publish', topic: 'a', ...held.retained, retain: true, qos: 0 });
+  const broker = await scriptedBroker({
+    onPublish: () => {
+      held.retained = broker.received('publish').at(-1);
+      return 0;
+    },
+    onSubscribe: ({ subscriptions }, suback) => {
+      if (subscriptions[0].rh !== 0) suback();
+      else if (held.suback === undefined) held.suback = suback;
+      else {
+        suback();
+        send();
+      }
+    },
+  });
+  const topics = [{ pattern: 'a', direction: 'both' }];
+  const site = await new BridgeSite().start([bridgesSetting([{ name: 'hub', address: broker.address, topics }])]);
+  const here = await Watcher.open(site.port, 'a');
+  onTestFinished(async () => {
+    for (const one of [here, site, broker]) await one.close();
+  });
+  await expect.poll(() => held.suback).toBeDefined();
+  return { broker, site, here, held, send };
+}
+
+test.each([
+  ['a live message equals the replay that preceded the SUBACK', 'in x, suback, in x', 'xx'],
+  ['such a message follows a change of ours', 'in x, out y, suback, in x', 'xyx'],
+  ['the replay repeats a live message after a change of ours', 'in x, out y, suback, late x', 'xyxy'],
+  ['the replay crosses a change of ours', 'out y, suback, late x', 'yxy'],
+])('nothing is lost, and both sides end with one value, if %s', async (_, steps, expected) => {
+  const { broker, site, here, held, send } = await untilReplay();
+  for (const [step, payload] of steps.split(', ').map((one) => one.split(' '))) {
+    const before = here.packets.length;
+    if (step === 'suback') held.suback();
+    else if (step === 'late') broker.send({ cmd: 'publish', topic: 'a', payload, retain: true });
+    else if (step === 'in') {
+      held.retained = { payload };
+      send();
+      await expect.poll(() => here.packets.length).toBeGreaterThan(before);
+    } else {
+      await here.client.publishAsync('a', payload, { qos: 1, retain: true });
+      await expect.poll(() => [broker.accepted, here.got.at(-1)]).toEqual([[payload], `a ${payload}`]);
+    }
+  }
+  await expect.poll(() => here.packets.map(({ payload }) => payload).join('')).toBe(expected);
+  const late = await Watcher.open(site.port, 'a');
+  onTestFinished(() => late.close());
+  await expect.poll(() => late.got).toEqual([`a ${held.retained.payload}`]);
+});
