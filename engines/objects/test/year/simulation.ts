@@ -1,5 +1,4 @@
 /** Weeks of three nodes with three tiers. The same seed gives the same run. */
-import { createHash, subtle } from 'node:crypto';
 import { SeededRandom } from '@robustmq/core/testing';
 import { Backup } from '../snapshots/backup.ts';
 import { Checks, day } from './checks.ts';
@@ -13,9 +12,6 @@ const WEEK = 7 * DAY;
 /** Before the weekly checks, faults end and then writes, so that the stores can catch up with Meta. */
 const NO_FAULTS_MS = 4 * HOUR;
 const NO_WRITES_MS = 2 * HOUR;
-
-// snapshots hash large files in the thread pool, and virtual time would pass meanwhile, differently in each run
-subtle.digest = async (algorithm, bytes) => new Uint8Array(createHash(algorithm).update(bytes).digest()).buffer;
 
 /** Snapshots open every shard, so the upkeep of unopened shards is tested only without them. */
 export async function simulate(seed: number, weeks: number, trace = (_line: string) => {}, hasSnapshots = false) {
