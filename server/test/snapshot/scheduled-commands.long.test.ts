@@ -1,4 +1,4 @@
-import { mkdir, readdir, rm } from 'node:fs/promises';
+import { mkdir, readdir, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test, vi } from 'vitest';
@@ -163,6 +163,24 @@ test('verify names the ranges left to an archive, and archive restore points to 
       expect(await offline(/archive restore.*/.exec(text)[0].replace(' -c robust.yaml', ''))).toMatch(
         /Snapshot auto-.* snapshot restore --latest --old-cluster-is-gone/,
       );
+    }),
+  ));
+
+test('archive restore points to the snapshot although another manifest is unreadable', () =>
+  withStore((store) =>
+    withNodes(undefined, async ({ start, folder }) => {
+      const dir = join(folder, 'backups');
+      const settings = [...inBucket(store).filter((one) => !one.startsWith('snapshots')), `snapshots.dir=${dir}`];
+      const node = await start(1, ...settings);
+      await node.storage.createTopic('orders', ARCHIVED);
+      await append(node, 'orders', ['a']);
+      await expect.poll(() => run(node, 'archive status'), POLL).toMatch(/^orders +5s +nothing$/m);
+      await run(node, 'snapshot create intact');
+      await node.stop();
+      const [cluster] = await readdir(dir);
+      await symlink('loop', join(dir, cluster, 'manifests', 'loop'));
+      const { out } = await command(['archive', 'restore', '--dry-run', ...flagsOf(settings)], { cwd: folder });
+      expect(out).toContain('Snapshot intact also has');
     }),
   ));
 

@@ -207,7 +207,9 @@ export class SnapshotSchedule {
       for (const folder of await foldersIn(store, cluster)) {
         const files = await store.list(folder.path('manifests'));
         if (files.some((file) => readPin(file, clock.wall())?.isExpired === false)) continue;
-        const expired = (await allSnapshotsIn([folder])).flatMap(({ name, manifest: old }) =>
+        const listed = await allSnapshotsIn([folder]);
+        for (const { manifest: old } of listed) if (isStorageError(old, 'STORE_DENIED')) throw old;
+        const expired = listed.flatMap(({ name, manifest: old }) =>
           ('scheduled' in old || (isDamage(old) && SCHEDULED_NAME.test(name))) &&
           timeOfName(name) < deletionTime(clock) - keepMs
             ? name

@@ -159,3 +159,19 @@ test('a bad sector in a manifest does not prevent manual snapshots', async () =>
   backup.before = () => {};
   expect(await keysOf(await backup.restored(), 'orders')).toEqual(['precious', 'later']);
 });
+
+test.each(['IO_ERROR', 'STORE_DENIED'])("a replaced cluster's manifest with %s is reported", async (code) => {
+  const old = await open({ orders: {} });
+  await old.write('orders', 'key');
+  await old.skip(HOUR);
+  const { cluster, backup } = await old.backup.restored();
+  const isOld = (name) => name.startsWith(old.backup.id);
+  backup.before = (method, name) =>
+    method === 'get' && isOld(name) && name.includes('/manifests/') && Promise.reject(new StorageError(code, 'bad'));
+  const errors = new Set();
+  backup.around = (run) => run().finally(async () => errors.add((await backup.row()).error));
+  for (let day = 1; day <= 9; day++) await cluster.clock.skipTo(day * DAY);
+  // a damaged manifest expires like any other
+  expect([...backup.files.keys()].some(isOld)).toBe(code === 'STORE_DENIED');
+  expect([...errors].filter(Boolean)).toEqual(['old snapshots cannot be verified or pruned: bad']);
+});

@@ -8,7 +8,8 @@ import {
   systemRandom,
 } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
-import { folderOf, foldersIn, type SnapshotFolder, snapshotsIn } from '@robustmq/core/snapshot';
+import { allSnapshotsIn } from '@robustmq/core/internal/snapshot';
+import { folderOf, foldersIn, type SnapshotFolder } from '@robustmq/core/snapshot';
 import { type Call, CONFIG_FLAGS, type Flag, JSON_FLAG } from '../../../cli/command.ts';
 import { configure } from '../../../cli/configure.ts';
 import { keepAlive } from '../../../cli/keep-alive.ts';
@@ -51,7 +52,7 @@ export async function withStore<T>(call: Call, run: (store: BlobStore, config: C
 
 /** The name of a cluster's newest snapshot, if the configured store is reachable and has one. */
 export function findSnapshot({ io }: Call, config: Config, cluster: string): Promise<string | undefined> {
-  const find = async (store: BlobStore) => (await snapshotsIn(await foldersIn(store, cluster))).at(-1)?.name;
+  const find = async (store: BlobStore) => (await allSnapshotsIn(await foldersIn(store, cluster))).at(-1)?.name;
   return withSnapshotStore(config, { ...SYSTEM_DEPENDENCIES, signal: io.signal }, find).catch(() => undefined);
 }
 
