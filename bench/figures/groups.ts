@@ -19,6 +19,7 @@ export const GROUPS: Readonly<Record<string, Group>> = {
       'kafka-kcat': BYTES,
       'kafka-latency': LATENCY,
       'kafka-java-wide': BYTES,
+      'kafka-java-wide-buffer': BYTES,
     },
   },
   cluster: {

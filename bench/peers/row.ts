@@ -111,6 +111,7 @@ export const ROWS: readonly Row[] = [
     open: (port) => reading(port, consumeByKcat),
   },
   java('kafka-java-wide', 'defaults, 1,000 partitions', 1000),
+  java('kafka-java-wide-buffer', 'buffer of 128 MB, 1,000 partitions', 1000, 'buffer.memory=134217728'),
   mqtt('mqtt-one', 'MQTT QoS 1, one to one', { qos: 1, publishers: 1, subscribers: 1 }),
   mqtt('mqtt-zero', 'MQTT QoS 0, one to one', { qos: 0, publishers: 1, subscribers: 1 }),
   mqtt('mqtt-fan-in', 'MQTT QoS 1, 100 to one', { qos: 1, publishers: 100, subscribers: 1 }),
