@@ -1,6 +1,6 @@
 /** Retained messages that are published while a bridge's subscription replays them. */
 import { expect, onTestFinished, test } from 'vitest';
-import { BridgeSite, bridgesSetting, Watcher } from '../../../test/support/bridge-site.ts';
+import { BridgeSite, bridgesSetting, Link, Watcher } from '../../../test/support/bridge-site.ts';
 import { scriptedBroker } from '../../../test/support/scripted-mqtt-broker.ts';
 
 /** Stops when the bridge has asked for a replay. The test answers that request, and the broker any later ones. */
@@ -55,4 +55,30 @@ test.each([
   const late = await Watcher.open(site.port, 'a');
   onTestFinished(() => late.close());
   await expect.poll(() => late.got).toEqual([`a ${held.retained.payload}`]);
+});
+
+test.each([
+  ['the other side has changed the value', {}, 'new'],
+  ['a clean session brings the old value', { protocolVersion: 'mqttv311', cleanSession: true }, undefined],
+])('a deletion during an outage holds although %s', async (_, settings, theirs) => {
+  const hub = await new BridgeSite().start([]);
+  const link = await Link.open(hub.port);
+  const topics = [{ pattern: 'a', direction: 'both' }];
+  const edge = await new BridgeSite().start([
+    bridgesSetting([{ name: 'hub', address: link.address, topics, ...settings }]),
+  ]);
+  const [here, there] = [await Watcher.open(edge.port, 'a'), await Watcher.open(hub.port, 'a')];
+  onTestFinished(async () => {
+    for (const one of [here, there, edge, hub, link]) await one.close();
+  });
+  const retain = ({ client }, payload) => client.publishAsync('a', payload, { qos: 1, retain: true });
+  await retain(here, 'old');
+  await edge.until('hub', { sent: 1, lag: 0 });
+  link.cut();
+  await retain(here, '');
+  if (theirs !== undefined) await retain(there, theirs);
+  link.restore();
+  await expect.poll(() => here.got.slice(-3)).toEqual(['a ', `a ${theirs ?? 'old'}`, 'a ']);
+  await expect.poll(() => there.got.at(-1)).toBe('a ');
+  for (const { packets } of [here, there]) expect(packets.at(-1).retain).toBe(true);
 });

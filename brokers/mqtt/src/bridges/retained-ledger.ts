@@ -17,6 +17,8 @@ interface Entry {
   /** The other broker has sent its value, and nothing of ours has crossed it. */
   isSettled?: boolean;
   wasReplayed?: boolean;
+  /** `sent` is a deletion. It is `confirmed` if a replay lacked the name, and nothing has arrived since. */
+  deletion?: 'sent' | 'confirmed' | undefined;
 }
 
 /** A subscription that was repeated to get the other broker's retained messages. */
@@ -53,6 +55,7 @@ export class RetainedLedger {
     const entry = this.#entryOf(packet.topic);
     this.hasSent = true;
     entry.sent = this.#digestOf(packet);
+    entry.deletion = packet.payload.length === 0 ? 'sent' : undefined;
     entry.isAhead = true;
     entry.isSettled = false;
     // a replay that is under way still brings the previous value
@@ -84,6 +87,7 @@ export class RetainedLedger {
     const isInDoubt = mayBeReplayed && entry.isAhead === true && digest !== entry.sent;
     this.isInDoubt ||= isInDoubt;
     entry.here = digest;
+    entry.deletion &&= 'sent';
     entry.isAhead = false;
     entry.wasReceived = true;
     entry.isSettled = !isInDoubt && (entry.wasReplayed || entry.sent === undefined);
@@ -97,6 +101,17 @@ export class RetainedLedger {
       entry.wasReplayed = false;
       if (entry.isAhead) entry.here = entry.sent;
     }
+  }
+
+  /** Call it when a replay of all names that go both ways has ended. */
+  confirmDeletions(): void {
+    for (const entry of this.#entries.values()) if (!entry.wasReplayed) entry.deletion &&= 'confirmed';
+  }
+
+  /** Whether this retained message came from the other broker, where a deletion of ours has since removed it. */
+  isDeleted(message: Message): boolean {
+    const entry = this.#entries.get(message.topic);
+    return entry?.deletion === 'confirmed' && entry.wasReceived === true && entry.here === this.#digestOf(message);
   }
 
   /** Whether the other broker may lack this retained message. */

@@ -12,6 +12,15 @@ const MAX_QUEUE_POLLS = 50;
 const MAX_REPLAY_POLLS = 3000;
 /** After the last replay, names that are still in doubt get this side's value. */
 const MAX_REPLAYS = 3;
+const DELETION = {
+  type: 'publish',
+  retain: true,
+  payload: new Uint8Array(0),
+  qos: 0,
+  packetId: 0,
+  dup: false,
+  properties: {},
+} as const;
 
 export interface RetainedSyncOptions {
   readonly clock: Clock;
@@ -49,18 +58,21 @@ export class RetainedSync {
 
   /** @throws if the connection ends, or the retained messages cannot be read */
   async run(): Promise<void> {
-    const { rules, local, relay, ledger, replayed, sessionPresent, closes } = this.#options;
+    const { rules, local, relay, ledger, subscribed, replayed, sessionPresent, closes } = this.#options;
     await this.#forEachRetained(rules.in.targets, (message) => ledger.found(message));
     const isDrained = await this.#quiet(() => relay.arrivals, MAX_QUEUE_POLLS);
     const twoWay = rules.in.filtersMeeting(rules.out);
     await this.#replay((filter) => !twoWay.has(filter) && !replayed.has(filter), sessionPresent && isDrained);
     await this.#backlogSent();
-    await this.#replay((filter) => twoWay.has(filter) && (ledger.hasSent || !replayed.has(filter)), sessionPresent);
+    const isDue = (filter: string): boolean => twoWay.has(filter) && (ledger.hasSent || !replayed.has(filter));
+    const count = await this.#replay(isDue, sessionPresent);
+    if (count === [...subscribed.keys()].filter((filter) => twoWay.has(filter)).length) ledger.confirmDeletions();
     if (!isDrained) await this.#quiet(() => ledger.arrivals, MAX_REPLAY_POLLS);
     await local.resendingRetained((resend) =>
-      this.#forEachRetained(rules.out.filters.keys(), (message) =>
-        ledger.isMissing(message) && !closes(message) ? resend(message) : undefined,
-      ),
+      this.#forEachRetained(rules.out.filters.keys(), (message) => {
+        if (ledger.isDeleted(message)) return local.receive({ ...DELETION, topic: message.topic });
+        return ledger.isMissing(message) && !closes(message) ? resend(message) : undefined;
+      }),
     );
   }
 
@@ -75,10 +87,11 @@ export class RetainedSync {
         }
   }
 
-  async #replay(isDue: (filter: string) => boolean, isExpected: boolean): Promise<void> {
+  /** @returns the number of filters that it replayed */
+  async #replay(isDue: (filter: string) => boolean, isExpected: boolean): Promise<number> {
     const { ledger, subscribed, subscribe } = this.#options;
     const filters = new Map([...subscribed].filter(([filter]) => isDue(filter) && !this.#done.has(filter)));
-    if (filters.size === 0) return;
+    if (filters.size === 0) return 0;
     for (let count = 1; ; count++) {
       ledger.replay = { filters: [...filters.keys()], isExpected };
       await subscribe(filters);
@@ -89,6 +102,7 @@ export class RetainedSync {
       ledger.restartReplay();
     }
     for (const filter of filters.keys()) this.#done.add(filter);
+    return filters.size;
   }
 
   /**
