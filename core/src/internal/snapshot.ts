@@ -4,6 +4,7 @@ export { allSnapshotsIn } from '../snapshot/catalog.ts';
 export { timeOfName } from '../snapshot/format.ts';
 export type { ArchiveTier } from '../snapshot/live-archives.ts';
 export { type ChosenSnapshot, newestSnapshot } from '../snapshot/origin.ts';
+export { surplusSnapshots } from '../snapshot/prune.ts';
 export { CLOCK_SKEW_MS } from '../snapshot/restore.ts';
 export type { Continuation } from '../snapshot/restore-archives.ts';
 export type { Unrestored } from '../snapshot/restore-plan.ts';

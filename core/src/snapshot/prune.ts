@@ -5,10 +5,11 @@
 import { Pace } from '../async/pace.ts';
 import { RobustError } from '../errors.ts';
 import type { Clock, Random } from '../world.ts';
-import { isMark, markedFiles } from './damage-marks.ts';
+import { isDamage, isMark, markedFiles } from './damage-marks.ts';
 import type { SnapshotFolder } from './folder.ts';
-import { SCHEDULED_NAME, SNAPSHOT_NAME } from './format.ts';
+import { PACK_NAME, SCHEDULED_NAME, SNAPSHOT_NAME, type SnapshotManifest } from './format.ts';
 import { withLock } from './lock.ts';
+import { isBlobDamaged } from './reusable-blobs.ts';
 import { isOrphan } from './scheduled/packs.ts';
 import { readPin } from './scheduled/pins.ts';
 
@@ -45,7 +46,7 @@ export function pruneSnapshots(
       // the draft of a manifest that was never finished
       if (!SNAPSHOT_NAME.test(name)) await store.delete(folder.path('manifests', name));
       else if (!names.includes(name))
-        await unlessPruned(folder, name, async () => {
+        await unlessPruned(folder, name, names, async () => {
           const manifest = await folder.peekManifest(name);
           if (manifest.scheduled !== undefined) scheduledAt = Math.max(scheduledAt ?? 0, manifest.takenAt);
           if (manifest.scheduled !== undefined && !hasScheduled) return;
@@ -68,16 +69,58 @@ export function pruneSnapshots(
   });
 }
 
+/**
+ * The snapshots that are older than the newest `keep` without known damage, and the damaged ones that were not counted.
+ * It reads their lists, but not their records.
+ * @param manifests oldest first
+ */
+export async function surplusSnapshots(
+  folder: SnapshotFolder,
+  manifests: readonly SnapshotManifest[],
+  keep: number,
+): Promise<{ names: string[]; damaged: string[] }> {
+  const list = (kind: 'data' | 'packs' | 'manifests'): Promise<readonly string[]> =>
+    folder.store.list(folder.path(kind));
+  const usable = new Set([...(await list('data')), ...(await list('packs'))]);
+  // a manual snapshot leaves the mark of a file that it has stored again
+  for (const file of markedFiles(await list('manifests')))
+    if (usable.has(file) && (PACK_NAME.test(file) || (await isBlobDamaged(folder, file)))) usable.delete(file);
+  const byPage = new Map<string, string[]>();
+  const isUsable = async (manifest: SnapshotManifest): Promise<boolean> => {
+    for await (const files of folder.files(manifest, byPage))
+      if (!files.every((file) => usable.has(file))) return false;
+    return true;
+  };
+  const names: string[] = [];
+  const damaged: string[] = [];
+  let kept = 0;
+  for (const manifest of manifests.toReversed())
+    if (kept === keep) names.unshift(manifest.name);
+    else if (await isUsable(manifest).catch((error: unknown) => !isDamage(error) && Promise.reject(error))) kept++;
+    else damaged.unshift(manifest.name);
+  return { names, damaged };
+}
+
 /** The schedule deletes its snapshots at any time. */
-async function unlessPruned(folder: SnapshotFolder, name: string, read: () => Promise<void>): Promise<void> {
+async function unlessPruned(
+  folder: SnapshotFolder,
+  name: string,
+  deleted: readonly string[],
+  read: () => Promise<void>,
+): Promise<void> {
   try {
     await read();
   } catch (error) {
     if (SCHEDULED_NAME.test(name) && !(await folder.names()).includes(name)) return;
     if (!(error instanceof RobustError && error.code === 'SNAPSHOT_DAMAGED')) throw error;
-    throw new RobustError(error.code, `no data was deleted, because snapshot ${name} may need it: ${error.message}`, {
-      hint: `Restore the file from a backup, or run \`snapshot delete ${name}\`. Then prune again`,
-      cause: error,
-    });
+    const done = deleted.length > 0 ? `deleted snapshot ${deleted.join(', ')}, but ` : '';
+    throw new RobustError(
+      error.code,
+      `${done}no data was deleted, because snapshot ${name} may need it: ${error.message}`,
+      {
+        hint: `Restore the file from a backup, or run \`snapshot delete ${name}\`. Then prune again`,
+        cause: error,
+      },
+    );
   }
 }

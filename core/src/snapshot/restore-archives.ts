@@ -8,6 +8,7 @@ import { checkSegment } from '../archive/read-segments.ts';
 import { findLostSegments, putManifestRow } from '../archive/restore.ts';
 import { toSealedRow } from '../archive/restored-chain.ts';
 import { compareObjects, type OrphanObject } from '../archive/verify.ts';
+import { isStorageError } from '../errors.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta } from '../meta/port.ts';
 import { NEW_HEAD, type SegmentRow } from '../shard/chain.ts';
@@ -128,7 +129,7 @@ export class RestoreArchives {
 
   async plan(folder: SnapshotFolder, topic: SavedTopic): Promise<PlannedShard[]> {
     const segments = await folder.segments(topic).catch((error: unknown) => {
-      if (!this.#mode.findsDamage || !isUnreadable(error)) throw error;
+      if (!this.#mode.findsDamage || !isLost(error)) throw error;
     });
     const archived = this.#topics.get(topic.id);
     const byIndex = new Map(archived?.shards.map((one) => [one.shard, one]));
@@ -218,7 +219,7 @@ export class RestoreArchives {
     if (source && !isAdopted && (await checkSegment(this.tierOf(source).reader, source))) this.#lost.add(source.id);
     for (const chunk of chunks)
       await folder.blob(chunk).catch((error: unknown) => {
-        if (!isUnreadable(error)) throw error;
+        if (!isLost(error)) throw error;
         this.#lost.add(chunk.sha256);
       });
   }
@@ -253,4 +254,9 @@ function emptyTopic(
 function wholeShardDamaged({ settings }: SavedTopic, shard: number, { logStart, end, epoch }: SavedShard): Part {
   const empty = { id: '', instance: settings.engine, appendedAt: 0, chunks: [] };
   return { ...empty, shard, base: logStart, end, epoch, lost: true, isDamaged: true };
+}
+
+/** Includes a bad sector, but not a frozen object, which can be thawed. */
+function isLost(error: unknown): boolean {
+  return isUnreadable(error) || isStorageError(error, 'IO_ERROR');
 }

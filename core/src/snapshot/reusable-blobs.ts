@@ -22,14 +22,8 @@ export async function reusableBlobs(
   const marked = new Set(marks.filter(isBlob));
   const reusable = new Set((await folder.store.list(folder.path('data'))).filter(isBlob));
   const names = [...reusable].filter((name) => !marked.has(name));
-  // a failed read counts against its file, unless the whole store is down
-  const checkStore = async (): Promise<undefined> => void (await folder.names());
-  const isDamaged = async (name: string): Promise<boolean> => {
-    const bytes = await folder.store.get(folder.path('data', name), MAX_BLOB_BYTES).catch(checkStore);
-    return bytes === undefined || (await sha256Of(bytes)) !== name;
-  };
   const verify = async (name: string): Promise<void> => {
-    if (reusable.has(name) && (await isDamaged(name))) {
+    if (reusable.has(name) && (await isBlobDamaged(folder, name))) {
       reusable.delete(name);
       if (!marked.has(name)) await folder.marks.add(name);
     }
@@ -44,4 +38,11 @@ export async function reusableBlobs(
     await forEachConcurrently(rest, READ_CONCURRENCY, world, verify);
   if (marks.includes('data') && !folder.marks.hasFailed) await folder.marks.remove('data').catch(() => {});
   return reusable;
+}
+
+export async function isBlobDamaged(folder: SnapshotFolder, name: string): Promise<boolean> {
+  // a failed read counts against its file, unless the whole store is down
+  const checkStore = async (): Promise<undefined> => void (await folder.names());
+  const bytes = await folder.store.get(folder.path('data', name), MAX_BLOB_BYTES).catch(checkStore);
+  return bytes === undefined || (await sha256Of(bytes)) !== name;
 }

@@ -1,5 +1,6 @@
 /** Verifies a snapshot by reading every byte of it. */
 import { isUnreadable } from './catalog.ts';
+import { isDamage } from './damage-marks.ts';
 import type { SnapshotFolder } from './folder.ts';
 import type { SnapshotManifest } from './format.ts';
 
@@ -16,12 +17,15 @@ export async function verifySnapshot(
   progress: (bytes: number) => void = () => {},
 ): Promise<Damage[]> {
   const found: Damage[] = [];
+  let readError: unknown;
   const check = async (what: string, read: () => Promise<unknown>): Promise<void> => {
     try {
       await read();
     } catch (error) {
-      if (!isUnreadable(error)) throw error;
-      found.push({ what, problem: error.message });
+      if (isUnreadable(error)) found.push({ what, problem: error.message });
+      // reading on marks the other damaged files too
+      else if (isDamage(error)) readError ??= error;
+      else throw error;
     }
   };
   for (const page of manifest.rows) await check('metadata', () => folder.blob(page));
@@ -38,6 +42,7 @@ export async function verifySnapshot(
           }
       });
   });
+  if (readError !== undefined) throw readError;
   return found;
 }
 

@@ -184,6 +184,21 @@ test('archive restore points to the snapshot although another manifest is unread
     }),
   ));
 
+test('--latest passes over an unreadable manifest only if the loss is accepted', async () => {
+  const site = await Site.open();
+  const old = await site.start();
+  await old.storage.createTopic('orders');
+  await append(old, 'orders', ['a']);
+  await site.create(old, 'intact');
+  await old.stop();
+  const newest = 'auto-20990101-000000-000';
+  await symlink(newest, join(site.cwd, 'snapshots', old.clusterId, 'manifests', newest));
+  expect((await site.run('restore', '--latest', '--data', 'refused')).error).toMatch(/^IO_ERROR/);
+  const { out, error } = await site.run('restore', '--latest', '--accept-loss', '--data', 'new');
+  expect(out + error).toContain(newest);
+  expect(await recordsOf(await site.start('new'), 'orders')).toEqual(['0 a']);
+});
+
 test('every node withdraws its figure while the archive has lost records, or the store fails', () =>
   withStore((store) =>
     withNodes(new MemoryMeta(), async ({ start }) => {

@@ -214,6 +214,33 @@ test('damage to any file is detected; after a restore fails on a damaged file, t
   expect(await site.files(old)).toEqual(files);
 });
 
+test.each(['a damaged list', 'damaged records', 'a missing file'])(
+  'prune does not count a snapshot with %s',
+  async (fault) => {
+    const site = await Site.open();
+    const old = await site.start();
+    await old.storage.createTopic('orders');
+    let shared = [];
+    for (const name of ['oldest', 'good', 'faulty']) {
+      if (name === 'faulty') shared = await site.files(old);
+      await append(old, 'orders', [name]);
+      await site.create(old, name);
+    }
+    const text = fault === 'a damaged list' ? '"chunks"' : 'faulty';
+    for (const file of await site.files(old))
+      if (!shared.includes(file) && (await readFile(file)).includes(text))
+        await (fault === 'a missing file' ? rm(file) : writeFile(file, 'damaged'));
+    if (fault === 'damaged records') await site.run('verify', 'faulty');
+    const { out, error } = await site.run('prune', '--keep', '1');
+    expect(await site.names()).toEqual(['good', 'faulty']);
+    expect(out + error).toMatch(/oldest.*faulty/s);
+    expect(await recordsOf(await site.restored('good'), 'orders')).toEqual(['0 oldest', '1 good']);
+    await site.create(old, 'repaired');
+    await site.run('prune', '--keep', '1');
+    expect(await site.names()).toEqual(['repaired']);
+  },
+);
+
 test('a new snapshot replaces damaged files instead of reusing them, also beyond its sample', async () => {
   const site = await Site.open();
   const old = await site.start();

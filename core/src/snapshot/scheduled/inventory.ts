@@ -36,12 +36,17 @@ export class Inventory {
   readonly #files = new Map<string, Use>();
   /** By snapshot with a damaged manifest or list: the files that it may need, which are all that existed by then. */
   readonly #held = new Map<string, ReadonlySet<string>>();
+  readonly #damagedManifests = new Set<string>();
   #marked = new Set<string>();
   #toVerify: string[] = [];
   #pinned: readonly string[] = [];
 
   constructor(world: { readonly clock: Clock; readonly random: Random }) {
     this.#world = world;
+  }
+
+  get damagedFiles(): number {
+    return this.damaged.size + this.#damagedManifests.size;
   }
 
   add({ name, takenAt, scheduled = 0 }: SnapshotManifest, files: Iterable<string>): void {
@@ -77,6 +82,7 @@ export class Inventory {
         for await (const some of folder.files(manifest, byPage)) files.push(some);
       } catch (error) {
         if (!isDamage(error)) throw error;
+        if (manifest === undefined) this.#damagedManifests.add(name);
         packs ??= new Set((await folder.store.list(folder.path('packs'))).filter((file) => PACK_NAME.test(file)));
         if (manifest === undefined || manifest.scheduled !== undefined) this.#held.set(name, packs);
       }
@@ -101,7 +107,7 @@ export class Inventory {
   }
 
   /**
-   * Reads all these files if damage has hidden some from another reader.
+   * Reads all manifests and these files if damage has hidden some from another reader.
    * @returns whether it found damage that was not known yet
    */
   async verifyHidden(
@@ -111,10 +117,10 @@ export class Inventory {
     signal: AbortSignal,
   ): Promise<boolean> {
     if (!markedFiles(names).includes('packs')) return false;
+    for (const name of this.#snapshots.keys()) if (names.has(name)) await this.#verifyManifest(folder, name);
     const unverified = [...files].filter((file) => !this.damaged.has(file));
     await forEachConcurrently(unverified, READ_CONCURRENCY, { ...this.#world, signal }, async (file) => {
       await this.#verifyFile(folder, file, async () => void (await folder.names()));
-      if (this.damaged.has(file)) await folder.marks.add(file);
     });
     if (!folder.marks.hasFailed) await folder.marks.remove('packs').catch(() => {});
     return unverified.some((file) => this.damaged.has(file));
@@ -143,8 +149,11 @@ export class Inventory {
     const kept =
       newest !== undefined && this.#isRestorable(newest) ? [newest.takenAt, ...timesToKeep(times, now, keepMs)] : times;
     // a damaged snapshot must not be the only one of its hour or day
-    const readable = [...this.#snapshots].flatMap(([name, time]) => (this.#held.has(name) ? [] : (time ?? [])));
-    if (this.#held.size > 0) kept.push(...timesToKeep(readable, now, keepMs));
+    const damage = [...this.damaged].flatMap((file) => this.#files.get(file) ?? []);
+    const intact = [...this.#snapshots]
+      .flatMap(([name, time]) => (this.#held.has(name) || this.#damagedManifests.has(name) ? [] : (time ?? [])))
+      .filter((time) => !damage.some(({ first, last }) => first <= time && time <= last));
+    if (intact.length < times.length) kept.push(...timesToKeep(intact, now, keepMs));
     kept.push(...this.#pinned.flatMap((name) => this.#snapshots.get(name) ?? []));
     const remove = (kind: 'manifests' | 'packs', names: string[], known: Map<string, unknown>): Promise<unknown> => {
       const one = async (name: string): Promise<void> => {
@@ -159,6 +168,7 @@ export class Inventory {
     );
     await remove('manifests', expired, this.#snapshots);
     for (const name of this.#held.keys()) if (!this.#snapshots.has(name)) this.#held.delete(name);
+    for (const name of this.#damagedManifests) if (!this.#snapshots.has(name)) this.#damagedManifests.delete(name);
     const held = [...this.#held.values()];
     const unused: string[] = [];
     for (const [file, { first, last }] of this.#files)
@@ -178,6 +188,8 @@ export class Inventory {
     // a read may have failed only once
     const [suspect] = this.damaged;
     if (suspect !== undefined) await this.#verifyFile(folder, suspect, checkStore);
+    const [manifest] = this.#damagedManifests;
+    if (manifest !== undefined && this.#snapshots.has(manifest)) await this.#verifyManifest(folder, manifest);
     for (let left = Math.min(Math.ceil(share * this.#files.size), MAX_VERIFIED); left > 0; ) {
       if (this.#toVerify.length === 0) {
         const all = [...this.#files.keys()];
@@ -194,14 +206,27 @@ export class Inventory {
     return (
       this.#snapshots.has(name) &&
       !this.#held.has(name) &&
+      !this.#damagedManifests.has(name) &&
       ![...this.damaged].some((file) => this.#files.get(file)?.last === takenAt)
     );
+  }
+
+  async #verifyManifest(folder: SnapshotFolder, name: string): Promise<void> {
+    try {
+      await folder.peekManifest(name);
+      this.#damagedManifests.delete(name);
+    } catch (error) {
+      // other errors say nothing about this file, and must not prevent the next snapshot
+      if (isDamage(error)) this.#damagedManifests.add(name);
+    }
   }
 
   async #verifyFile(folder: SnapshotFolder, file: string, checkStore: CheckStore): Promise<void> {
     const isGood = await isIntact(folder, file).catch(checkStore);
     this.damaged.delete(file);
-    if (!isGood) this.damaged.add(file);
+    if (isGood) return;
+    this.damaged.add(file);
+    if (!this.#marked.has(file)) await folder.marks.add(file);
   }
 }
 

@@ -154,11 +154,12 @@ export class SnapshotSchedule {
       .catch((cause: unknown) => `old snapshots cannot be verified or pruned: ${errorMessage(cause)}`);
     if (this.#options.signal.aborted) return;
     if (hasDamage() && !newest.isDamaged) this.#dueAt = 0;
-    if (error !== this.row?.error || damaged.size + (this.row?.damagedFiles ?? 0) > 0)
+    const { damagedFiles } = series.inventory;
+    if (error !== this.row?.error || damagedFiles + (this.row?.damagedFiles ?? 0) > 0)
       await this.#record({
         newest: { ...newest, isDamaged: hasDamage() },
         error,
-        damagedFiles: damaged.size,
+        damagedFiles,
         damaged: [...damaged].slice(0, MAX_NAMED),
       });
   }

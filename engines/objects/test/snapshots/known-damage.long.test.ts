@@ -175,3 +175,62 @@ test.each(['IO_ERROR', 'STORE_DENIED'])("a replaced cluster's manifest with %s i
   expect([...backup.files.keys()].some(isOld)).toBe(code === 'STORE_DENIED');
   expect([...errors].filter(Boolean)).toEqual(['old snapshots cannot be verified or pruned: bad']);
 });
+
+test.each(['list', 'records'])('a bad sector in the %s costs only that topic if the loss is accepted', async (part) => {
+  const { backup, clock, storage, write, pass, holding, manual } = await open({ bad: {}, good: {} }, { everyMs: DAY });
+  await pass();
+  for (const name of ['bad', 'good']) await write(name, `${name} key`);
+  await clock.run(manual('one'));
+  const bad = holding(part === 'list' ? storage().topic('bad').id.replaceAll('-', '') : 'bad key');
+  const files = new Map(backup.files);
+  files.get = (name) =>
+    bad.includes(name) ? Promise.reject(new StorageError('IO_ERROR', 'bad')) : Map.prototype.get.call(files, name);
+  await expect(backup.restored({ files })).rejects.toMatchObject({ code: 'IO_ERROR' });
+  const restored = await backup.restored({ files, findsDamage: true });
+  expect(restored.unrestored).toEqual([{ topic: 'bad', shard: 0, base: 0, end: 1, cause: 'damaged' }]);
+  expect(await keysOf(restored, 'good')).toEqual(['good key']);
+});
+
+test.each([
+  ['verify', 'records'],
+  ['verify', 'manifest'],
+  ['the schedule', 'records'],
+])("an hour keeps an intact snapshot if %s finds damage in its first one's %s", async (finder, part) => {
+  const { cluster, backup, clock, storage, write, pass, skip, holding } = await open({ orders: {} });
+  await write('orders', 'precious');
+  await skip(2 * HOUR - (clock.wall() % HOUR) + 10_000);
+  await pass();
+  const hour = clock.wall() - (clock.wall() % HOUR);
+  const { folder, name } = (await backup.snapshots()).find(({ manifest }) => manifest.takenAt >= hour);
+  for (const file of part === 'manifest' ? [folder.path('manifests', name)] : holding('precious'))
+    backup.files.get(file).fill(0);
+  if (finder === 'verify')
+    await (part === 'manifest' ? expect(folder.manifest(name)).rejects.toThrow() : verifyNewest(backup));
+  for (let minute = 0; minute < 40; minute++) await skip();
+  const until = clock.wall();
+  await clock.run(storage().deleteTopic('orders'));
+  await skip(2 * HOUR);
+  cluster.running[0].process.kill();
+  await cluster.start(1);
+  await pass(3 * MINUTE);
+  const restored = await backup.restored({ until });
+  expect(restored.manifest.takenAt).toBeGreaterThan(hour);
+  expect(await keysOf(restored, 'orders')).toEqual(['precious']);
+  expect((await backup.row()).damagedFiles).toBeGreaterThan(0);
+});
+
+test('verify marks every file with a bad sector, not only the first', async () => {
+  const { backup, write, holding, take } = await withManualSnapshot();
+  await write('many', 'second');
+  await take('two');
+  const bad = new Set([...holding('precious'), ...holding('second')]);
+  backup.before = (method, name) => {
+    if (method === 'put') bad.delete(name);
+    if (method === 'get' && bad.has(name)) throw new StorageError('IO_ERROR', 'bad');
+  };
+  await expect(verifyNewest(backup)).rejects.toMatchObject({ code: 'IO_ERROR' });
+  await take('three');
+  const files = new Map([...backup.files].filter(([name]) => !bad.has(name)));
+  const restored = await backup.restored({ files });
+  expect([await keysOf(restored, 'orders'), await keysOf(restored, 'many')]).toEqual([['precious'], ['0', 'second']]);
+});

@@ -152,7 +152,8 @@ async function choose(
     const code = 'code' in manifest && manifest.code;
     const takenAt = timeOfName(other);
     const isNewer = takenAt > (chosen?.manifest.takenAt ?? 0) && takenAt <= until;
-    if (!chosen || code === 'FORMAT_TOO_NEW' || (isNewer && code !== 'SNAPSHOT_DAMAGED')) throw manifest;
+    const isLost = code === 'SNAPSHOT_DAMAGED' || (code === 'IO_ERROR' && flags.has('accept-loss'));
+    if (!chosen || code === 'FORMAT_TOO_NEW' || (isNewer && !isLost)) throw manifest;
   }
   // a name may have no time
   const damaged = unreadable.flatMap((one) => (timeOfName(one.name) < (chosen?.manifest.takenAt ?? 0) ? [] : one.name));

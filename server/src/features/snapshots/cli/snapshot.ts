@@ -1,7 +1,7 @@
 import { isIPv6 } from 'node:net';
 import { RobustError, systemClock } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
-import { allSnapshotsIn, isDamageRecorded } from '@robustmq/core/internal/snapshot';
+import { allSnapshotsIn, isDamageRecorded, surplusSnapshots } from '@robustmq/core/internal/snapshot';
 import {
   foldersIn,
   onlyFolder,
@@ -181,13 +181,13 @@ const prune: Command = {
       const folder = folders.find(({ cluster }) => cluster === running) ?? onlyFolder(folders);
       if (folder === undefined)
         return printResult(call, { deleted: [], files: 0 }, () => 'There is nothing to delete\n');
+      if (keep === undefined) return pruneAndPrint(folder, [], call);
       // skip snapshots with an unreadable manifest, because their age is unknown
-      const dated = (await snapshotsIn([folder])).filter(
-        ({ manifest }) =>
-          !(manifest instanceof RobustError) && (manifest.scheduled === undefined || call.flags.has('scheduled')),
-      );
-      const names = keep === undefined ? [] : dated.slice(0, -keep).map(({ name }) => name);
-      return pruneAndPrint(folder, names, call);
+      const dated = (await snapshotsIn([folder]))
+        .flatMap(({ manifest }) => (manifest instanceof RobustError ? [] : manifest))
+        .filter(({ scheduled }) => scheduled === undefined || call.flags.has('scheduled'));
+      const { names, damaged } = await surplusSnapshots(folder, dated, keep);
+      return pruneAndPrint(folder, names, call, damaged);
     });
   },
 };
@@ -212,7 +212,12 @@ async function runningCluster({ io }: Call, { admin }: Config): Promise<string |
   return status?.clusterId;
 }
 
-async function pruneAndPrint(folder: SnapshotFolder, names: readonly string[], call: Call): Promise<number> {
+async function pruneAndPrint(
+  folder: SnapshotFolder,
+  names: readonly string[],
+  call: Call,
+  damaged: readonly string[] = [],
+): Promise<number> {
   const files = await withProgress(call.io, (showProgress) =>
     pruneSnapshots(folder, names, {
       ...SYSTEM_DEPENDENCIES,
@@ -221,5 +226,6 @@ async function pruneAndPrint(folder: SnapshotFolder, names: readonly string[], c
     }),
   );
   const lines = [...names.map((name) => `Deleted snapshot ${name}\n`), `Deleted ${files} unused files\n`];
-  return printResult(call, { deleted: names, files }, () => lines.join(''));
+  for (const name of damaged) lines.push(`Snapshot ${name} is damaged, so it was not counted\n`);
+  return printResult(call, { deleted: names, files, ...(damaged.length > 0 && { damaged }) }, () => lines.join(''));
 }
