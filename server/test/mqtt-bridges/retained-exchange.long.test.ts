@@ -82,3 +82,28 @@ test.each([
   await expect.poll(() => there.got.at(-1)).toBe('a ');
   for (const { packets } of [here, there]) expect(packets.at(-1).retain).toBe(true);
 });
+
+test.each(['theirs', ''])('a value that crossed %j wins although the link fails before its PUBACK', async (payload) => {
+  const broker = await scriptedBroker({
+    onPublish: () => (broker.received('connect').length === 1 ? 'ignore' : 0),
+    onSubscribe: ({ subscriptions }, suback) => {
+      suback();
+      if (subscriptions[0].rh === 0 && broker.accepted.length > 0)
+        broker.send({ ...broker.received('publish').at(-1), qos: 0, dup: false });
+    },
+  });
+  const topics = [{ pattern: 'a', direction: 'both' }];
+  const site = await new BridgeSite().start([bridgesSetting([{ name: 'hub', address: broker.address, topics }])]);
+  const here = await Watcher.open(site.port, 'a');
+  onTestFinished(async () => {
+    for (const one of [here, site, broker]) await one.close();
+  });
+  await site.until('hub', { state: 'connected' });
+  await here.client.publishAsync('a', 'ours', { qos: 1, retain: true });
+  await expect.poll(() => broker.received('publish')).not.toEqual([]);
+  broker.send({ cmd: 'publish', topic: 'a', payload, retain: true });
+  await expect.poll(() => here.got).toEqual(['a ours', `a ${payload}`]);
+  broker.socket.destroy();
+  await expect.poll(() => here.got).toEqual(['a ours', `a ${payload}`, 'a ours']);
+  expect([here.packets.at(-1).retain, broker.accepted.at(-1)]).toEqual([true, 'ours']);
+});

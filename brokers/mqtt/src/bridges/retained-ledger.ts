@@ -14,6 +14,8 @@ interface Entry {
   /** `sent` is newer than `here`. */
   isAhead?: boolean;
   wasReceived?: boolean;
+  /** The other broker's value has replaced ours here, on this connection or an earlier one. */
+  wasReplaced?: boolean;
   /** The other broker has sent its value, and nothing of ours has crossed it. */
   isSettled?: boolean;
   wasReplayed?: boolean;
@@ -80,7 +82,7 @@ export class RetainedLedger {
       return false;
     }
     // A value of our own that differs is outdated, unless it has crossed one from the other broker or we have none.
-    const hasCrossed = entry.wasReceived === true && digest === entry.sent;
+    const hasCrossed = entry.wasReplaced === true && digest === entry.sent;
     if (hasReturned && !(isReplayed && (hasCrossed || entry.here === undefined))) return false;
     // MQTT does not mark replayed messages, so a live one can have been taken for the replayed one
     const mayBeReplayed = isReplayed || (this.replay !== undefined && digest === entry.here);
@@ -90,8 +92,29 @@ export class RetainedLedger {
     entry.deletion &&= 'sent';
     entry.isAhead = false;
     entry.wasReceived = true;
+    entry.wasReplaced = true;
     entry.isSettled = !isInDoubt && (entry.wasReplayed || entry.sent === undefined);
     return true;
+  }
+
+  /** What was sent from the backlog may no longer be the value here, if an earlier connection brought another. */
+  async compareSent(
+    isTwoWay: (name: string) => boolean,
+    forEachStored: (visit: (message: Message) => void) => Promise<void>,
+  ): Promise<void> {
+    const compared = new Map<string, { entry: Entry; sent: number; here?: number }>();
+    for (const [name, entry] of this.#entries)
+      if (entry.sent !== undefined && isTwoWay(name)) compared.set(name, { entry, sent: entry.sent });
+    if (compared.size === 0) return;
+    await forEachStored((message) => {
+      const one = compared.get(message.topic);
+      if (one !== undefined) one.here = this.#digestOf(message);
+    });
+    for (const { entry, sent, here } of compared.values()) {
+      if (entry.wasReceived || entry.sent !== sent || here === (entry.deletion ? undefined : sent)) continue;
+      entry.here = here;
+      entry.wasReplaced = true;
+    }
   }
 
   /** Expects each name once more. The other broker must have answered what was sent. */
@@ -111,7 +134,7 @@ export class RetainedLedger {
   /** Whether this retained message came from the other broker, where a deletion of ours has since removed it. */
   isDeleted(message: Message): boolean {
     const entry = this.#entries.get(message.topic);
-    return entry?.deletion === 'confirmed' && entry.wasReceived === true && entry.here === this.#digestOf(message);
+    return entry?.deletion === 'confirmed' && entry.wasReplaced === true && entry.here === this.#digestOf(message);
   }
 
   /** Whether the other broker may lack this retained message. */

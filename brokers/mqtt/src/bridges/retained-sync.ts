@@ -64,6 +64,12 @@ export class RetainedSync {
     const twoWay = rules.in.filtersMeeting(rules.out);
     await this.#replay((filter) => !twoWay.has(filter) && !replayed.has(filter), sessionPresent && isDrained);
     await this.#backlogSent();
+    await ledger.compareSent(
+      (name) => rules.in.delivers(name),
+      (visit) => this.#forEachRetained(rules.in.targets, visit),
+    );
+    // a value that differed because it had just been published here goes out now
+    await this.#backlogSent();
     const isDue = (filter: string): boolean => twoWay.has(filter) && (ledger.hasSent || !replayed.has(filter));
     const count = await this.#replay(isDue, sessionPresent);
     if (count === [...subscribed.keys()].filter((filter) => twoWay.has(filter)).length) ledger.confirmDeletions();
