@@ -257,6 +257,6 @@ export function snapshotDamagedError(where: string, what: string, hint?: string)
   return new RobustError('SNAPSHOT_DAMAGED', `${where} ${what}`, {
     hint:
       hint ??
-      'Use another snapshot, restore the file from a backup, or restore the rest with --accept-loss. If the cluster still runs, use `snapshot verify` to keep the damage out of later snapshots',
+      'Use another snapshot, or restore the file from a backup. Unless it holds the manifest, metadata or list of topics, you can restore the rest with --accept-loss. If the cluster still runs, use `snapshot verify` to keep the damage out of later snapshots',
   });
 }
