@@ -107,3 +107,28 @@ test.each(['theirs', ''])('a value that crossed %j wins although the link fails 
   await expect.poll(() => here.got).toEqual(['a ours', `a ${payload}`, 'a ours']);
   expect([here.packets.at(-1).retain, broker.accepted.at(-1)]).toEqual([true, 'ours']);
 });
+
+test('a value that follows our deletion stays although the replay lacks it', async () => {
+  const broker = await scriptedBroker({
+    onPublish: (text) => {
+      if (text === '') queueMicrotask(() => broker.send({ cmd: 'publish', topic: 'a', payload: 'new', retain: true }));
+      return 0;
+    },
+  });
+  const link = await Link.open(Number(broker.address.split(':')[1]));
+  link.cut();
+  const topics = [{ pattern: 'a', direction: 'both' }];
+  const site = await new BridgeSite().start([bridgesSetting([{ name: 'hub', address: link.address, topics }])]);
+  const here = await Watcher.open(site.port, 'a');
+  onTestFinished(async () => {
+    for (const one of [here, site, link, broker]) await one.close();
+  });
+  await here.client.publishAsync('a', '', { qos: 1, retain: true });
+  link.restore();
+  await expect
+    .poll(() => [here.got, broker.accepted])
+    .toEqual([
+      ['a ', 'a new'],
+      ['', 'new'],
+    ]);
+});

@@ -5,6 +5,8 @@ import { MAX_WINDOW } from './settings.ts';
 
 /** After this many lost connections with only one message in flight, that message is set aside. */
 const MAX_STRIKES = 2;
+/** The lost connections that it takes to blame a message if there are signs that the link itself fails. */
+const STRIKES_IN_DOUBT = 10;
 /** This many messages that are set aside threaten to fill the window. */
 const CROWD = MAX_WINDOW / 2;
 /** How long a crowd of one name may hold back the others, and how long a name is blocked. */
@@ -19,7 +21,11 @@ export type Answer = number | 'closed';
 
 interface Suspect {
   readonly name: string;
+  readonly bytes: number;
   strikes: number;
+  struckAt?: number;
+  /** A message with its name and at least its size was accepted meanwhile. */
+  hasLikePassed?: boolean;
   /** Monotonic times of the refusal that set it aside, and of the latest. */
   first?: number;
   last?: number;
@@ -56,6 +62,8 @@ export class Refusals {
   readonly #suspects = new Map<number, Suspect>();
   readonly #names = new Map<string, SuspectName>();
   #accepted = 0;
+  /** When a connection last ended on a message that was accepted later. */
+  #linkFailedAt = Number.NEGATIVE_INFINITY;
   #closedOnQos0At = Number.NEGATIVE_INFINITY;
   #probesQos0Until = Number.NEGATIVE_INFINITY;
 
@@ -64,9 +72,14 @@ export class Refusals {
     this.#limitMs = limitMs;
   }
 
-  accepted({ topic, payload }: Publish): void {
+  accepted({ packetId, topic, payload }: Publish): void {
     this.#accepted++;
-    for (const suspect of this.#suspects.values()) suspect.hasNamePassed ||= suspect.name === topic;
+    this.#linkFailedAt = Math.max(this.#linkFailedAt, this.#suspects.get(packetId)?.struckAt ?? -Infinity);
+    for (const suspect of this.#suspects.values()) {
+      if (suspect.name !== topic) continue;
+      suspect.hasNamePassed = true;
+      suspect.hasLikePassed ||= payload.length >= suspect.bytes;
+    }
     if (this.#names.size > 0 && payload.length >= (this.#names.get(topic)?.bytes ?? 0)) this.#names.delete(topic);
   }
 
@@ -87,8 +100,11 @@ export class Refusals {
     if (ABOUT_PAYLOAD.includes(answer)) suspect.isFinal = true;
     else if (this.#limitMs !== undefined) suspect.isFinal = forMs >= this.#limitMs;
     else if (answer === 'closed') {
-      suspect.isFinal = isSingledOut || fillsWindow || forMs >= CLOSING_TIMEOUT_MS;
-      this.#strikeName(packet, isSingledOut, now);
+      const isInDoubt = suspect.hasLikePassed || now - this.#linkFailedAt < NAME_TIMEOUT_MS;
+      const isToBlame = isSingledOut && (!isInDoubt || suspect.strikes >= STRIKES_IN_DOUBT);
+      suspect.struckAt = now;
+      suspect.isFinal = isToBlame || fillsWindow || forMs >= CLOSING_TIMEOUT_MS;
+      this.#strikeName(packet, isToBlame, now);
       if (fillsWindow) for (const other of this.#suspects.values()) other.isFinal ||= other.name === packet.topic;
     } else suspect.isFinal = ABOUT_NAME.includes(answer) || fillsWindow || isInTheWay;
   }
@@ -152,8 +168,13 @@ export class Refusals {
     this.#suspects.clear();
   }
 
-  #suspectFor({ packetId, topic }: Publish): Suspect {
-    const suspect = this.#suspects.get(packetId) ?? { name: topic, strikes: 0, accepted: this.#accepted };
+  #suspectFor({ packetId, topic, payload }: Publish): Suspect {
+    const suspect = this.#suspects.get(packetId) ?? {
+      name: topic,
+      bytes: payload.length,
+      strikes: 0,
+      accepted: this.#accepted,
+    };
     this.#suspects.set(packetId, suspect);
     return suspect;
   }

@@ -194,7 +194,7 @@ export class Relay {
   send(): void {
     if (!this.#isSending) return;
     const window = this.#window;
-    while (this.#remote.isWritable) {
+    while (this.#remote.isWritable && !this.ledger?.holdsBack) {
       const packet = window.next();
       if (packet === undefined) break;
       if (this.#isBehindHeld(packet.packetId)) {
@@ -324,11 +324,11 @@ export class Relay {
   }
 
   #outgoing(packet: Publish): void {
-    const { clock, refusals } = this.#options;
+    const { clock, refusals, rules } = this.#options;
     const { packetId } = packet;
     if (!packet.dup) refusals.forget(packetId);
     if (packet.qos > 0) this.lastPacketId = packetId;
-    if (packet.retain && !this.#local.retried.has(packetId)) this.ledger?.sent(packet);
+    if (packet.retain && !this.#local.retried.has(packetId)) this.ledger?.sent(packet, rules.in.delivers(packet.topic));
     const prepared = this.#admit(packet);
     if (prepared !== undefined && refusals.denied === packetId) this.#hold(packetId, true);
     else if (prepared !== undefined) this.#window.add(prepared, clock.monotonic());
@@ -343,8 +343,10 @@ export class Relay {
     else if (typeof prepared === 'string') this.#dropOutgoing(packet, prepared);
     else if (prepared.qos === 0) return prepared;
     else if (held.has(packet, this.#local.placeOf(packet.packetId))) this.#local.finish(packet.packetId);
-    else if (refusals.isFinal(prepared, clock.monotonic())) this.#deadLetter(packet, 'refused', CLOSES);
-    else {
+    else if (refusals.isFinal(prepared, clock.monotonic())) {
+      if (prepared.dup && prepared.qos === 2) this.#withdraw(packet.packetId);
+      this.#deadLetter(packet, 'refused', CLOSES);
+    } else {
       this.#originals.set(packet.packetId, packet);
       return prepared;
     }
@@ -363,11 +365,7 @@ export class Relay {
     const original = this.#originals.get(packetId);
     const retried = this.#local.retried.get(packetId);
     if (original === undefined) return;
-    // an earlier connection may have left the id in use there, and its next message would be taken for a duplicate
-    if (original.dup && this.#window.get(packetId)?.qos === 2) {
-      this.#withdrawn.add(packetId);
-      this.#remote.send({ type: 'pubrel', packetId, reason: REASON.success });
-    }
+    if (original.dup && this.#window.get(packetId)?.qos === 2) this.#withdraw(packetId);
     this.#originals.delete(packetId);
     this.#window.settled(packetId);
     this.#options.refusals.forget(packetId);
@@ -376,6 +374,12 @@ export class Relay {
       if (isRefused) this.#retries.refused(retried);
       this.#retries.putBack(packetId);
     }
+  }
+
+  /** An earlier connection may have left the id in use there, and its next message would be taken for a duplicate. */
+  #withdraw(packetId: number): void {
+    this.#withdrawn.add(packetId);
+    this.#remote.send({ type: 'pubrel', packetId, reason: REASON.success });
   }
 
   #forRemote(packet: Publish): Publish | DropReason {

@@ -19,8 +19,9 @@ interface Entry {
   /** The other broker has sent its value, and nothing of ours has crossed it. */
   isSettled?: boolean;
   wasReplayed?: boolean;
-  /** `sent` is a deletion. It is `confirmed` if a replay lacked the name, and nothing has arrived since. */
-  deletion?: 'sent' | 'confirmed' | undefined;
+  /** `sent` is a deletion, and no value has arrived since it went out. It is `delayed` if it waited for the queue. */
+  deletion?: 'sent' | 'delayed' | undefined;
+  isTwoWay?: boolean;
 }
 
 /** A subscription that was repeated to get the other broker's retained messages. */
@@ -41,6 +42,9 @@ export class RetainedLedger {
   hasSent = false;
   /** A value of ours was replaced by one that may be older. Only another replay shows which the other broker has. */
   isInDoubt = false;
+  /** What the other broker has queued during the outage may still be arriving. */
+  isDraining = false;
+  #hasDelayed = false;
   readonly #version: Version;
   readonly #entries = new Map<string, Entry>();
 
@@ -48,16 +52,27 @@ export class RetainedLedger {
     this.#version = version;
   }
 
+  /** A deletion leaves nothing to replay, so it waits for the queue. What arrives before it goes out is older. */
+  get holdsBack(): boolean {
+    return this.isDraining && this.#hasDelayed;
+  }
+
   /** This broker had the message when the connection began. */
   found(message: Message): void {
     this.#entryOf(message.topic).here ??= this.#digestOf(message);
   }
 
-  sent(packet: Publish): void {
+  sent(packet: Publish, isTwoWay: boolean): void {
     const entry = this.#entryOf(packet.topic);
     this.hasSent = true;
     entry.sent = this.#digestOf(packet);
+    entry.isTwoWay = isTwoWay;
     entry.deletion = packet.payload.length === 0 ? 'sent' : undefined;
+    // a repeated one does not wait, so that short connections make progress too
+    if (entry.deletion && isTwoWay && this.isDraining && !packet.dup) {
+      entry.deletion = 'delayed';
+      this.#hasDelayed = true;
+    }
     entry.isAhead = true;
     entry.isSettled = false;
     // a replay that is under way still brings the previous value
@@ -89,7 +104,7 @@ export class RetainedLedger {
     const isInDoubt = mayBeReplayed && entry.isAhead === true && digest !== entry.sent;
     this.isInDoubt ||= isInDoubt;
     entry.here = digest;
-    entry.deletion &&= 'sent';
+    if (entry.deletion !== 'delayed' || !this.isDraining) entry.deletion = undefined;
     entry.isAhead = false;
     entry.wasReceived = true;
     entry.wasReplaced = true;
@@ -98,13 +113,10 @@ export class RetainedLedger {
   }
 
   /** What was sent from the backlog may no longer be the value here, if an earlier connection brought another. */
-  async compareSent(
-    isTwoWay: (name: string) => boolean,
-    forEachStored: (visit: (message: Message) => void) => Promise<void>,
-  ): Promise<void> {
+  async compareSent(forEachStored: (visit: (message: Message) => void) => Promise<void>): Promise<void> {
     const compared = new Map<string, { entry: Entry; sent: number; here?: number }>();
     for (const [name, entry] of this.#entries)
-      if (entry.sent !== undefined && isTwoWay(name)) compared.set(name, { entry, sent: entry.sent });
+      if (entry.sent !== undefined && entry.isTwoWay) compared.set(name, { entry, sent: entry.sent });
     if (compared.size === 0) return;
     await forEachStored((message) => {
       const one = compared.get(message.topic);
@@ -126,15 +138,11 @@ export class RetainedLedger {
     }
   }
 
-  /** Call it when a replay of all names that go both ways has ended. */
-  confirmDeletions(): void {
-    for (const entry of this.#entries.values()) if (!entry.wasReplayed) entry.deletion &&= 'confirmed';
-  }
-
   /** Whether this retained message came from the other broker, where a deletion of ours has since removed it. */
   isDeleted(message: Message): boolean {
     const entry = this.#entries.get(message.topic);
-    return entry?.deletion === 'confirmed' && entry.wasReplaced === true && entry.here === this.#digestOf(message);
+    if (entry?.deletion === undefined || entry.wasReplayed) return false;
+    return entry.wasReplaced === true && entry.here === this.#digestOf(message);
   }
 
   /** Whether the other broker may lack this retained message. */

@@ -12,6 +12,10 @@ const MAX_QUEUE_POLLS = 50;
 const MAX_REPLAY_POLLS = 3000;
 /** After the last replay, names that are still in doubt get this side's value. */
 const MAX_REPLAYS = 3;
+/** The longest that a deletion, and the messages after it, wait for the end of the other broker's queue. */
+const MAX_DELETION_DELAY_MS = 5000;
+/** Further quiet polls before a deletion goes out, because a busy broker answers pings before it has read its queue. */
+const DELETION_POLLS = 8;
 const DELETION = {
   type: 'publish',
   retain: true,
@@ -51,6 +55,7 @@ export class RetainedSync {
   readonly #options: RetainedSyncOptions;
   /** The filters that an earlier run has replayed. */
   readonly #done = new Set<string>();
+  #hasRun = false;
 
   constructor(options: RetainedSyncOptions) {
     this.#options = options;
@@ -58,21 +63,15 @@ export class RetainedSync {
 
   /** @throws if the connection ends, or the retained messages cannot be read */
   async run(): Promise<void> {
-    const { rules, local, relay, ledger, subscribed, replayed, sessionPresent, closes } = this.#options;
-    await this.#forEachRetained(rules.in.targets, (message) => ledger.found(message));
-    const isDrained = await this.#quiet(() => relay.arrivals, MAX_QUEUE_POLLS);
+    const { rules, local, ledger, replayed, sessionPresent, closes } = this.#options;
+    const isDrained = await this.#drain();
     const twoWay = rules.in.filtersMeeting(rules.out);
     await this.#replay((filter) => !twoWay.has(filter) && !replayed.has(filter), sessionPresent && isDrained);
     await this.#backlogSent();
-    await ledger.compareSent(
-      (name) => rules.in.delivers(name),
-      (visit) => this.#forEachRetained(rules.in.targets, visit),
-    );
+    await ledger.compareSent((visit) => this.#forEachRetained(rules.in.targets, visit));
     // a value that differed because it had just been published here goes out now
     await this.#backlogSent();
-    const isDue = (filter: string): boolean => twoWay.has(filter) && (ledger.hasSent || !replayed.has(filter));
-    const count = await this.#replay(isDue, sessionPresent);
-    if (count === [...subscribed.keys()].filter((filter) => twoWay.has(filter)).length) ledger.confirmDeletions();
+    await this.#replay((filter) => twoWay.has(filter) && (ledger.hasSent || !replayed.has(filter)), sessionPresent);
     if (!isDrained) await this.#quiet(() => ledger.arrivals, MAX_REPLAY_POLLS);
     await local.resendingRetained((resend) =>
       this.#forEachRetained(rules.out.filters.keys(), (message) => {
@@ -80,6 +79,28 @@ export class RetainedSync {
         return ledger.isMissing(message) && !closes(message) ? resend(message) : undefined;
       }),
     );
+  }
+
+  /** @returns whether the other broker's queue has ended */
+  async #drain(): Promise<boolean> {
+    const { clock, rules, relay, ledger } = this.#options;
+    const release = (): void => {
+      ledger.isDraining = false;
+      relay.send();
+    };
+    ledger.isDraining = !this.#hasRun;
+    this.#hasRun = true;
+    const timer = clock.timer(MAX_DELETION_DELAY_MS, release);
+    try {
+      await this.#forEachRetained(rules.in.targets, (message) => ledger.found(message));
+      const quiet = (): Promise<boolean> => this.#quiet(() => relay.arrivals, MAX_QUEUE_POLLS);
+      let isDrained = await quiet();
+      for (let more = 0; more < DELETION_POLLS && ledger.holdsBack; more++) isDrained = await quiet();
+      return isDrained;
+    } finally {
+      timer.cancel();
+      release();
+    }
   }
 
   async #forEachRetained(filters: Iterable<string>, visit: (message: Message) => unknown): Promise<void> {
@@ -93,11 +114,10 @@ export class RetainedSync {
         }
   }
 
-  /** @returns the number of filters that it replayed */
-  async #replay(isDue: (filter: string) => boolean, isExpected: boolean): Promise<number> {
+  async #replay(isDue: (filter: string) => boolean, isExpected: boolean): Promise<void> {
     const { ledger, subscribed, subscribe } = this.#options;
     const filters = new Map([...subscribed].filter(([filter]) => isDue(filter) && !this.#done.has(filter)));
-    if (filters.size === 0) return 0;
+    if (filters.size === 0) return;
     for (let count = 1; ; count++) {
       ledger.replay = { filters: [...filters.keys()], isExpected };
       await subscribe(filters);
@@ -108,7 +128,6 @@ export class RetainedSync {
       ledger.restartReplay();
     }
     for (const filter of filters.keys()) this.#done.add(filter);
-    return filters.size;
   }
 
   /**

@@ -61,6 +61,33 @@ test.each([
   expect(hub.received('connect').length).toBeLessThan(100);
 });
 
+test.each([
+  ['another message with its name passes', 'a', 0],
+  ['the link has failed on an innocent message', 'b', 1],
+])('five lost connections do not make a dead letter if %s', async (_, other, earlier) => {
+  const closes = { first: earlier, unlucky: 5 };
+  const { hub, client, letters } = await open({ onPublish: (text) => (closes[text]-- > 0 ? 'close' : 0) });
+  await client.publish(other, 'first');
+  await expect.poll(() => hub.accepted).toContain('first');
+  await client.publish('a', 'unlucky');
+  const round = async () => {
+    await client.publish(other, 'as large');
+    return [...hub.accepted, ...(await letters())];
+  };
+  await expect.poll(round, { interval: 1 }).toContain('unlucky');
+  expect(await letters()).toEqual([]);
+});
+
+test('the packet id of a dead letter with QoS 2 is released, so that it hides no later message', async () => {
+  const { hub, client, letters } = await open(
+    { ...refusing('close'), hasQos2: true },
+    { topics: bridgeTo('', 'out').topics.map((rule) => ({ ...rule, qos: 2 })) },
+  );
+  await client.publish('no', 'bad', 2);
+  await expect.poll(() => client.publish('yes', 'fine').then(letters)).toEqual(['bad']);
+  await expect.poll(() => hub.received('pubrel')).toMatchObject([{ messageId: hub.received('publish')[0].messageId }]);
+});
+
 test('a name of QoS 0 on which the other broker disconnects is identified', async () => {
   const { client, letters } = await open(refusing('close'));
   const round = async () => {

@@ -17,10 +17,10 @@ test.each([
   ['a value that stays in doubt is sent', 'replay, out y, in x', 'x', true],
   ['a live message passes after a replayed change', 'found x, replay, in y, in y', 'yy', false],
   ['our change wins if both sides have changed', 'found x, out x, in y, replay, back x', 'yx', false],
-  ['our deletion wins over their change', 'out , in y, replay, end', 'y', 'deleted'],
-  ['it wins over a value that arrived before it went out', 'in y, out , replay, end', 'y', 'deleted'],
-  ['a change that they made after it stays', 'out , in y, replay, in y, end', 'y', false],
-  ['so does one after the replay', 'out , replay, end, in y', 'y', true],
+  ['our deletion wins over their queued change', 'drain, out , in y, drained, replay', 'y', 'deleted'],
+  ['it wins over a value that arrived before it was read', 'in y, out , replay', 'y', 'deleted'],
+  ['a value that they still have stays', 'in y, out , replay, in y', 'y', false],
+  ['so does one that arrived after it went out', 'drain, out , drained, in y, replay', 'y', true],
   ['an outdated value of ours is replaced', 'found y, replay, back x', '', true],
 ])('%s', (_, steps, expected, outcome) => {
   const ledger = new RetainedLedger(5);
@@ -28,11 +28,9 @@ test.each([
   for (const [step, text] of steps.split(', ').map((one) => one.split(' '))) {
     if (step === 'replay') ledger.replay = { filters: ['#'], isExpected: true };
     else if (step === 'again') ledger.restartReplay();
-    else if (step === 'end') {
-      ledger.replay = undefined;
-      ledger.confirmDeletions();
-    } else if (step === 'found') ledger.found(value(text));
-    else if (step === 'out') ledger.sent(value(text));
+    else if (step.startsWith('drain')) ledger.isDraining = step === 'drain';
+    else if (step === 'found') ledger.found(value(text));
+    else if (step === 'out') ledger.sent(value(text), true);
     else if (ledger.received('a', value(text), step === 'back')) stored += text;
     else continue;
     here = text || here;
