@@ -5,8 +5,8 @@ import { MAX_WINDOW } from './settings.ts';
 
 /** After this many lost connections with only one message in flight, that message is set aside. */
 const MAX_STRIKES = 2;
-/** The lost connections that it takes to blame a message if there are signs that the link itself fails. */
-const STRIKES_IN_DOUBT = 10;
+/** How often a message must fail while others pass, if there are signs that the link itself fails. */
+const PROOFS_IN_DOUBT = 8;
 /** This many messages that are set aside threaten to fill the window. */
 const CROWD = MAX_WINDOW / 2;
 /** How long a crowd of one name may hold back the others, and how long a name is blocked. */
@@ -24,6 +24,8 @@ interface Suspect {
   readonly bytes: number;
   strikes: number;
   struckAt?: number;
+  /** The strikes that followed the acceptance of another message. */
+  proofs: number;
   /** A message with its name and at least its size was accepted meanwhile. */
   hasLikePassed?: boolean;
   /** Monotonic times of the refusal that set it aside, and of the latest. */
@@ -101,10 +103,10 @@ export class Refusals {
     else if (this.#limitMs !== undefined) suspect.isFinal = forMs >= this.#limitMs;
     else if (answer === 'closed') {
       const isInDoubt = suspect.hasLikePassed || now - this.#linkFailedAt < NAME_TIMEOUT_MS;
-      const isToBlame = isSingledOut && (!isInDoubt || suspect.strikes >= STRIKES_IN_DOUBT);
+      const isToBlame = isSingledOut && (!isInDoubt || ++suspect.proofs >= PROOFS_IN_DOUBT);
       suspect.struckAt = now;
       suspect.isFinal = isToBlame || fillsWindow || forMs >= CLOSING_TIMEOUT_MS;
-      this.#strikeName(packet, isToBlame, now);
+      this.#strikeName(packet, isToBlame && !suspect.hasLikePassed, now);
       if (fillsWindow) for (const other of this.#suspects.values()) other.isFinal ||= other.name === packet.topic;
     } else suspect.isFinal = ABOUT_NAME.includes(answer) || fillsWindow || isInTheWay;
   }
@@ -173,6 +175,7 @@ export class Refusals {
       name: topic,
       bytes: payload.length,
       strikes: 0,
+      proofs: 0,
       accepted: this.#accepted,
     };
     this.#suspects.set(packetId, suspect);

@@ -78,6 +78,18 @@ test.each([
   expect(await letters()).toEqual([]);
 });
 
+test('connections that failed while nothing passed do not count against a message later', async () => {
+  let closesLeft = 2;
+  const { hub, client, letters } = await open({
+    onPublish: (text) => (text === 'unlucky' && (hub.accepted.length === 0 || closesLeft-- > 0) ? 'close' : 0),
+  });
+  await client.publish('a', 'unlucky');
+  await expect.poll(() => hub.received('publish').length).toBeGreaterThan(10);
+  await client.publish('a', 'as large');
+  await expect.poll(async () => [...hub.accepted, ...(await letters())]).toContain('unlucky');
+  expect(await letters()).toEqual([]);
+});
+
 test('the packet id of a dead letter with QoS 2 is released, so that it hides no later message', async () => {
   const { hub, client, letters } = await open(
     { ...refusing('close'), hasQos2: true },
