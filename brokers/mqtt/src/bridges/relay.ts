@@ -343,13 +343,13 @@ export class Relay {
     else if (typeof prepared === 'string') this.#dropOutgoing(packet, prepared);
     else if (prepared.qos === 0) return prepared;
     else if (held.has(packet, this.#local.placeOf(packet.packetId))) this.#local.finish(packet.packetId);
-    else if (refusals.isFinal(prepared, clock.monotonic())) {
-      if (prepared.dup && prepared.qos === 2) this.#withdraw(packet.packetId);
-      this.#deadLetter(packet, 'refused', CLOSES);
-    } else {
+    else if (refusals.isFinal(prepared, clock.monotonic())) this.#deadLetter(packet, 'refused', CLOSES);
+    else {
       this.#originals.set(packet.packetId, packet);
       return prepared;
     }
+    if (packet.dup && packet.qos === 2 && (this.#connack.properties.maximumQos ?? 2) === 2)
+      this.#withdraw(packet.packetId);
     return undefined;
   }
 

@@ -90,13 +90,15 @@ test('connections that failed while nothing passed do not count against a messag
   expect(await letters()).toEqual([]);
 });
 
-test('the packet id of a dead letter with QoS 2 is released, so that it hides no later message', async () => {
-  const { hub, client, letters } = await open(
-    { ...refusing('close'), hasQos2: true },
-    { topics: bridgeTo('', 'out').topics.map((rule) => ({ ...rule, qos: 2 })) },
-  );
-  await client.publish('no', 'bad', 2);
-  await expect.poll(() => client.publish('yes', 'fine').then(letters)).toEqual(['bad']);
+test.each([1_000_000, 300])('a dead letter releases its QoS 2 id if later packets may have %i bytes', async (bytes) => {
+  let connections = 0;
+  const connack = () => ({ properties: { maximumPacketSize: connections++ === 0 ? 1_000_000 : bytes } });
+  const topics = bridgeTo('', 'out').topics.map((rule) => ({ ...rule, qos: 2 }));
+  const { hub, client, letters } = await open({ ...refusing('close'), connack, hasQos2: true }, { topics });
+  const text = 'bad'.padEnd(400);
+  await client.publish('no', text, 2);
+  await expect.poll(() => hub.received('publish')).not.toEqual([]);
+  await expect.poll(() => client.publish('yes', 'fine').then(letters)).toEqual([text]);
   await expect.poll(() => hub.received('pubrel')).toMatchObject([{ messageId: hub.received('publish')[0].messageId }]);
 });
 
