@@ -70,7 +70,7 @@ export function backupWarnings({ settings: { every }, row, now, uptimeMs }: Back
     worst &&
       `incomplete: ${pluralize(newest.staleShards, 'shard')} could not be read, such as ${worst.topic}/${worst.shard}: ${worst.problem}`,
     (newest?.isDamaged || damagedFiles > 0) &&
-      `damaged: ${newest?.isDamaged ? 'the newest' : 'an older'} snapshot has missing or corrupt files. Run snapshot verify`,
+      `damaged: ${newest?.isDamaged ? 'the newest' : 'an older'} snapshot has missing or corrupt files. Run snapshot verify with the names from snapshot ls`,
   ].flatMap((what) => (what ? { code: 'BACKUP_AT_RISK', where: 'snapshots', detail: `the backup is ${what}` } : []));
 }
 
