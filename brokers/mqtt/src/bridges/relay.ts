@@ -348,8 +348,6 @@ export class Relay {
       this.#originals.set(packet.packetId, packet);
       return prepared;
     }
-    if (packet.dup && packet.qos === 2 && (this.#connack.properties.maximumQos ?? 2) === 2)
-      this.#withdraw(packet.packetId);
     return undefined;
   }
 
@@ -365,7 +363,11 @@ export class Relay {
     const original = this.#originals.get(packetId);
     const retried = this.#local.retried.get(packetId);
     if (original === undefined) return;
-    if (original.dup && this.#window.get(packetId)?.qos === 2) this.#withdraw(packetId);
+    // an earlier connection may have left the id in use there, and its next message would be taken for a duplicate
+    if (original.dup && this.#window.get(packetId)?.qos === 2) {
+      this.#withdrawn.add(packetId);
+      this.#remote.send({ type: 'pubrel', packetId, reason: REASON.success });
+    }
     this.#originals.delete(packetId);
     this.#window.settled(packetId);
     this.#options.refusals.forget(packetId);
@@ -374,12 +376,6 @@ export class Relay {
       if (isRefused) this.#retries.refused(retried);
       this.#retries.putBack(packetId);
     }
-  }
-
-  /** An earlier connection may have left the id in use there, and its next message would be taken for a duplicate. */
-  #withdraw(packetId: number): void {
-    this.#withdrawn.add(packetId);
-    this.#remote.send({ type: 'pubrel', packetId, reason: REASON.success });
   }
 
   #forRemote(packet: Publish): Publish | DropReason {
@@ -418,7 +414,7 @@ export class Relay {
     this.#window.accepted(sent);
     // with QoS 2, it stays in the window until its PUBCOMP
     if (ack.type === 'pubrec') {
-      this.#retries.settle(packetId, () => this.#local.receive({ ...ack, reason: REASON.success }));
+      this.#releaseLocally(packetId);
       this.send();
     } else {
       this.#finishLocally(packetId);
@@ -468,10 +464,16 @@ export class Relay {
     void deadLetters.keep(refused, local).then(() => local.hasEnded || this.#dropOutgoing(packet, reason, why));
   }
 
-  #dropOutgoing({ topic, qos, packetId }: Publish, reason: DropReason, why?: string): void {
+  #dropOutgoing({ topic, qos, dup, packetId }: Publish, reason: DropReason, why?: string): void {
     this.#options.counters.drop('out', reason, topic, why);
     this.#options.refusals.forget(packetId);
-    if (qos > 0) this.#finishLocally(packetId);
+    // an earlier connection may have left the id in use there, so the session sends a PUBREL until it is answered
+    if (dup && qos === 2 && (this.#connack.properties.maximumQos ?? 2) === 2) this.#releaseLocally(packetId);
+    else if (qos > 0) this.#finishLocally(packetId);
+  }
+
+  #releaseLocally(packetId: number): void {
+    this.#retries.settle(packetId, () => this.#local.receive({ type: 'pubrec', packetId, reason: REASON.success }));
   }
 
   #finishLocally(packetId: number): void {

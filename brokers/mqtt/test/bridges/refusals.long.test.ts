@@ -95,11 +95,17 @@ test.each([1_000_000, 300])('a dead letter releases its QoS 2 id if later packet
   const connack = () => ({ properties: { maximumPacketSize: connections++ === 0 ? 1_000_000 : bytes } });
   const topics = bridgeTo('', 'out').topics.map((rule) => ({ ...rule, qos: 2 }));
   const { hub, client, letters } = await open({ ...refusing('close'), connack, hasQos2: true }, { topics });
+  // the first PUBREL is lost with its connection
+  hub.packets.push = (packet) => {
+    if (packet.cmd === 'pubrel' && hub.received('pubrel').length === 0) hub.socket.destroy();
+    return Array.prototype.push.call(hub.packets, packet);
+  };
   const text = 'bad'.padEnd(400);
   await client.publish('no', text, 2);
   await expect.poll(() => hub.received('publish')).not.toEqual([]);
   await expect.poll(() => client.publish('yes', 'fine').then(letters)).toEqual([text]);
-  await expect.poll(() => hub.received('pubrel')).toMatchObject([{ messageId: hub.received('publish')[0].messageId }]);
+  const [{ messageId }] = hub.received('publish');
+  await expect.poll(() => hub.received('pubrel')).toMatchObject([{ messageId }, { messageId }]);
 });
 
 test('a name of QoS 0 on which the other broker disconnects is identified', async () => {
