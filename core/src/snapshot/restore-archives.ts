@@ -61,7 +61,7 @@ export class RestoreArchives {
   readonly tierOf: (segment: ArchivedSegment) => ArchiveTier;
   readonly live: LiveArchives;
   readonly #mode: Continuation;
-  /** The ids of archived segments, and the hashes of the snapshot's chunks. */
+  /** The ids of archived segments and of topics with a damaged list, and the hashes of the snapshot's chunks. */
   readonly #lost = new Set<string>();
   readonly #unrestored: Unrestored[] = [];
   readonly #incarnations = new Map<string, string>();
@@ -128,9 +128,7 @@ export class RestoreArchives {
   }
 
   async plan(folder: SnapshotFolder, topic: SavedTopic): Promise<PlannedShard[]> {
-    const segments = await folder.segments(topic).catch((error: unknown) => {
-      if (!this.#mode.findsDamage || !isLost(error)) throw error;
-    });
+    const segments = this.#lost.has(topic.id) ? undefined : await folder.segments(topic);
     const archived = this.#topics.get(topic.id);
     const byIndex = new Map(archived?.shards.map((one) => [one.shard, one]));
     return topic.shards.map((cut, shard) => {
@@ -150,9 +148,14 @@ export class RestoreArchives {
 
   /** Reports what the restore would lack. */
   async check(folder: SnapshotFolder, topics: readonly SavedTopic[], takenAt: number): Promise<void> {
-    for (const topic of this.#mode.findsDamage ? topics : [])
-      for (const part of (await this.plan(folder, topic)).flatMap(({ parts }) => parts))
-        await this.#findDamage(folder, part);
+    for (const topic of this.#mode.findsDamage ? topics : []) {
+      const shards = await this.plan(folder, topic).catch((error: unknown) => {
+        if (!isLost(error)) throw error;
+        this.#lost.add(topic.id);
+        return this.plan(folder, topic);
+      });
+      for (const part of shards.flatMap(({ parts }) => parts)) await this.#findDamage(folder, part);
+    }
     await this.#join();
     const missing = Map.groupBy(missingRanges(this.tiers, this.#lost), ({ topic, shard }) => `${topic}/${shard}`);
     const found = this.#unrestored;

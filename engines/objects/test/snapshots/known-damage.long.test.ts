@@ -234,3 +234,22 @@ test('verify marks every file with a bad sector, not only the first', async () =
   const restored = await backup.restored({ files });
   expect([await keysOf(restored, 'orders'), await keysOf(restored, 'many')]).toEqual([['precious'], ['0', 'second']]);
 });
+
+test.each([1, 2, 3])('a list that can be read only %i times causes no unreported loss', async (reads) => {
+  const { backup, clock, storage, write, pass, holding, manual } = await open({ orders: {} }, { everyMs: DAY });
+  await pass();
+  await write('orders', 'key');
+  await clock.run(manual('one'));
+  const lists = holding(storage().topic('orders').id.replaceAll('-', ''));
+  const files = new Map(backup.files);
+  let left = reads;
+  files.get = (name) =>
+    lists.includes(name) && left-- <= 0
+      ? Promise.reject(new StorageError('IO_ERROR', 'bad'))
+      : Map.prototype.get.call(files, name);
+  const outcome = await backup.restored({ files, findsDamage: true }).then(
+    async (restored) => restored.unrestored[0]?.cause ?? (await keysOf(restored, 'orders')).join(),
+    (error) => error.code,
+  );
+  expect(['damaged', 'IO_ERROR', 'key']).toContain(outcome);
+});
