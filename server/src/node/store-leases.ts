@@ -26,6 +26,7 @@ import {
 import type { CommonContext } from './feature-steps.ts';
 import type { NodeEngines } from './node-engines.ts';
 import type { NodeParts } from './node-parts.ts';
+import { OpenReaders } from './open-readers.ts';
 import { findOwnFolder, manifestOf } from './own-folder.ts';
 import { placeOf } from './place.ts';
 
@@ -82,14 +83,14 @@ async function resume(
     ClusterAccess & { clusterId: string | undefined; takeovers: number; members: number[] | undefined },
   engines: NodeEngines,
 ): Promise<void> {
-  await using readers = new AsyncDisposableStack();
+  await using readers = new OpenReaders();
   const stores: ResumedStore[] = [];
   for (const { name: instance, definition, config } of engines.all) {
     const incarnation = engines.instances.get(instance)?.engine.incarnation;
     if (definition.openArchive === undefined || incarnation === undefined) continue;
     const open = (cluster: string): Promise<ArchiveReader> =>
       openArchive(definition, instance, { ...common, config, cluster });
-    const reader = readers.adopt(await open(incarnation), (one) => one.close());
+    const reader = readers.add(await open(incarnation));
     const manifest = await manifestOf(reader, instance);
     if (manifest !== undefined) {
       stores.push({ instance, incarnation, reader, manifest });
@@ -104,7 +105,7 @@ async function resume(
         common.logger.warn({ folder, err }, 'this folder is skipped: no readable manifest names its cluster'),
     });
     if (found === undefined) continue;
-    readers.defer(() => found.reader.close());
+    readers.add(found.reader);
     stores.push({ instance, incarnation, ...found });
   }
   await markHistory(common.meta, common.random);

@@ -4,6 +4,7 @@ import { errorMessage, manifestToRestore } from '@robustmq/core/internal';
 import { type ArchiveTier, CLOCK_SKEW_MS } from '@robustmq/core/internal/snapshot';
 import type { SnapshotManifest } from '@robustmq/core/snapshot';
 import type { Call } from '../../../cli/command.ts';
+import type { OpenReaders } from '../../../node/open-readers.ts';
 import { manifestOf } from '../../../node/own-folder.ts';
 import { refuseRunningOwner } from '../../archive/cli/archive-restore.ts';
 import { archiveIn, hasManifests } from '../../archive/cli/archive-store.ts';
@@ -27,7 +28,7 @@ export async function openArchives(
   { io, flags }: Call,
   config: Config,
   { archives, addedEngines, takenAt, cluster: clusterId }: SnapshotManifest,
-  { needed, readers }: { readonly needed: ReadonlySet<string>; readonly readers: AsyncDisposableStack },
+  { needed, readers }: { readonly needed: ReadonlySet<string>; readonly readers: OpenReaders },
 ): Promise<OpenArchives> {
   // the manifest's decoder has checked the shape
   const added = (addedEngines as SavedEngines | undefined)?.instances ?? [];
@@ -42,7 +43,7 @@ export async function openArchives(
       const engine = archiveIn(config, instance);
       const cluster = archives?.[instance];
       const context = { ...SYSTEM_DEPENDENCIES, config: engine.config, signal: io.signal, ...(cluster && { cluster }) };
-      const reader = readers.adopt(await openArchive(engine.definition, instance, context), (one) => one.close());
+      const reader = readers.add(await openArchive(engine.definition, instance, context));
       if (flags.has('old-cluster-is-gone')) await refuseRunningOwner({ instance, reader }, STILL_RUNNING);
       // an empty store is taken over too, so that the old cluster cannot return and add snapshots
       const empty = { number: 0, pages: 0, writtenAt: 0, cluster: clusterId, instance, topics: [] };

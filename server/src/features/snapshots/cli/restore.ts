@@ -15,6 +15,7 @@ import { type Call, type Command, printResult } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import { roughSize, withProgress } from '../../../cli/progress.ts';
 import { table } from '../../../cli/table.ts';
+import { OpenReaders } from '../../../node/open-readers.ts';
 import { Orphans } from '../../archive/cli/orphans.ts';
 import { changedText, engineCommands } from '../../archive/cli/restore-text.ts';
 import type { SavedEngines } from '../../engines/rows.ts';
@@ -75,7 +76,7 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
   const { io, flags, operands } = call;
   const findings: Findings = { unrestored: [], unread: {} };
   const { folder, manifest, damaged } = await choose(call, store, until);
-  await using readers = new AsyncDisposableStack();
+  await using readers = new OpenReaders();
   const continues =
     manifest.scheduled !== undefined ||
     operands.length === 0 ||
@@ -168,7 +169,7 @@ async function continuationOf(
   config: Config,
   { folder, manifest }: ChosenSnapshot,
   findings: Findings,
-  readers: AsyncDisposableStack,
+  readers: OpenReaders,
 ): Promise<Continuation> {
   const { flags, io } = call;
   const takesOver = flags.has('old-cluster-is-gone');
