@@ -215,6 +215,7 @@ test('the command explains each blocker, lists 20 uses of it, and refuses unknow
     const node = await start(1);
     expect(await run(node, 'rollback check 015ad3f')).toMatch('Nothing blocks a rollback to 015ad3f6');
     expect(await run(node, 'rollback check c070b21f')).toMatch('Nothing blocks a rollback to 0.1.1');
+    expect(await run(node, 'rollback check 6e520497')).toMatch('Nothing blocks a rollback to 0.1.2');
     for (let index = 0; index < 21; index++) await run(node, `acl add allow u${index} read topic *!secret-*`);
     const { out } = await command(['rollback', 'check', '015ad3f6'], { node });
     expect(out).toMatch(/rule-exclusions\n.* and 1 more\n.*loses access\n.*Replace each rule/);

@@ -8,7 +8,13 @@ for (const page of writtenReports().values())
   for (const [, entry, list = ''] of page.matchAll(/^## `(.+)`\n\n((?:- .*\n)*)/gm))
     for (const [, name] of list.matchAll(/^- `([^`]+)`/gm)) exported.add(`${entry} ${name}`);
 
-const LISTS = ['12e6491/exports.txt', '015ad3f6/surface.txt', 'a633bc55/surface.txt', 'c070b21f/surface.txt'];
+const LISTS = [
+  '12e6491/exports.txt',
+  '015ad3f6/surface.txt',
+  'a633bc55/surface.txt',
+  'c070b21f/surface.txt',
+  '6e520497/surface.txt',
+];
 
 test.each(LISTS)('every name listed in %s is still exported', (file) => {
   const text = readFileSync(new URL(`../released/${file}`, import.meta.url), 'utf8');

@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CORE_VERSION } from '@robustmq/core/internal';
 import { expect, test } from 'vitest';
@@ -27,7 +27,7 @@ test('no released commit has the current version', () => {
 });
 
 test.each([
-  ...releases.map((release) => `test/released/${release}/engine`),
+  ...globSync('test/released/*/engine*', { cwd: ROOT }).sort(),
   ...foldersIn('examples').flatMap((name) => (name.startsWith('robust-engine-') ? `examples/${name}` : [])),
   'create-robust-engine/template',
 ])('the peer range of %s accepts the current version', (folder) => {

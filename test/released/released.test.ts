@@ -83,6 +83,7 @@ test.each(engines)('the released %s preserves a topic across kill -9', async (en
   const use = join(import.meta.dirname, engine, 'src/index.ts');
   const sets = [`engines.old.use=${use}`, 'defaults.engine=old'];
   if (engine.endsWith('object-store')) sets.push(`engines.old.dir=${join(work, 'objects')}`);
+  if (engine.endsWith('shared-key-value')) sets.push(`engines.old.folder=${join(work, 'pairs')}`);
   const first = await start(undefined, sets);
   const client = await connectAsync(`mqtt://127.0.0.1:${first.ports.mqtt}`, { reconnectPeriod: 0 });
   const names = ['1', '2', '3', '4', '5'];
