@@ -16,6 +16,7 @@ const SALT = Buffer.from('twelve bytes');
 const DIGEST = pbkdf2Sync('s3cret', SALT, 101, 64, 'sha512').toString('base64');
 const HASH = `$7$101$${SALT.toString('base64')}$${DIGEST}`;
 const IMPORT = 'import mosquitto --passwords passwd --acl acl';
+const NARROW = `${IMPORT} --patterns-for-imported`;
 const LOGINS = ['access.anonymous=refused', 'access.adminPassword=ours'];
 const env = { ROBUST_USER: 'admin', ROBUST_PASSWORD: 'ours' };
 
@@ -28,7 +29,7 @@ function connectMqtt(port, username) {
   return mqtt.connectAsync({ ...options, username, password: 's3cret' });
 }
 
-test('patterns grant only to the imported users, and wider access is reported', async () => {
+test('patterns grant to later users unless that is turned off, and wider access is reported', async () => {
   const bridge = `brokers.mqtt.bridges=[{ name: old, address: "127.0.0.1:${await freePort()}", remoteUsername: link, topics: [{ pattern: x }] }]`;
   return withNode({ sets: [...LOGINS, bridge] }, async (node, cwd) => {
     const run = (line, stdin) => command(line.split(' '), { node, cwd, env, stdin });
@@ -45,13 +46,45 @@ test('patterns grant only to the imported users, and wider access is reported', 
     await run('user add other --role none --password-file -', 's3cret');
     await run('acl add allow other write mqtt-topic other/#');
     await writeFiles(cwd, { passwd: [`meter:${HASH}`, `link:${HASH}`], acl: ['pattern all/#'] });
-    expect((await run(IMPORT)).error).toMatch(/"link" is the login of this node's bridge.*--patterns-for-all/s);
+    expect((await run(NARROW)).error).toMatch(/"link" is the login of this node's bridge.*only to the imported/s);
     expect([await mayPublish('meter'), await mayPublish('other')]).toEqual([true, false]);
-    await run(`${IMPORT} --patterns-for-all`);
-    expect(await mayPublish('other')).toBe(true);
-    expect((await run(IMPORT)).error).toContain('grant pattern lines to all users: 2');
+    expect((await run(`${NARROW} --patterns-for-all`)).code).toBe(2);
+    const before = JSON.parse((await run('acl ls --json')).out);
+    await run(IMPORT);
+    await run('user add later --role none --password-file -', 's3cret');
+    expect([await mayPublish('other'), await mayPublish('later')]).toEqual([true, true]);
+    expect(JSON.parse((await run('acl ls --json')).out)).toEqual(expect.arrayContaining(before));
+    expect((await run(`${IMPORT} --patterns-for-all`)).out).toContain('Rules: 0 added, 2 unchanged');
+    expect((await run(NARROW)).error).toContain('grant pattern lines to all users: 2');
   });
 });
+
+test('a pattern gives a later user MQTT names, and no topic or queue in any protocol', () =>
+  withNode({ sets: [...LOGINS, 'brokers.amqp.port=0'] }, async (node, cwd) => {
+    const run = (line, more) => command(line.split(' '), { node, cwd, env, ...more });
+    await writeFiles(cwd, { passwd: [`meter:${HASH}`], acl: ['pattern #', 'pattern %u'] });
+    await run(IMPORT);
+    await run('user add later --role none --password-file -', { stdin: 's3cret' });
+    await run('pub later secret');
+    const device = await connectMqtt(portOf(node, 'mqtt'), 'later');
+    await device.publishAsync('later/state', 'on', { qos: 1 });
+    await expect(device.publishAsync('later', 'x', { qos: 1 })).rejects.toMatchObject({ code: 0x87 });
+    await device.endAsync();
+
+    const headers = { authorization: `Basic ${btoa('later:s3cret')}` };
+    const sasl = { mechanism: 'plain', username: 'later', password: 's3cret' };
+    const brokers = [`127.0.0.1:${portOf(node, 'kafka')}`];
+    const kafka = new Kafka({ brokers, sasl, logLevel: logLevel.NOTHING, connectionTimeout: 60_000 }).admin();
+    for (const topic of ['later', 'mqtt']) {
+      expect((await fetch(`${urlOf(node)}/api/v1/topics/${topic}/records`, { headers })).status).toBe(403);
+      await expect(kafka.fetchTopicOffsets(topic)).rejects.toThrow(/authoriz/i);
+    }
+    await kafka.disconnect();
+    // a user who may use nothing in a virtual host cannot open it
+    await expect(amqp.connect(`amqp://later:s3cret@127.0.0.1:${portOf(node, 'amqp')}`)).rejects.toThrow(
+      'ConnectionClose',
+    );
+  }));
 
 test('the import reports each line, changes nothing in a dry or second run, and is audited without secrets', () =>
   inFolder(async (logs) => {

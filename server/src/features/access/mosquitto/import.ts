@@ -17,7 +17,7 @@ export interface MosquittoImport extends ImportOptions {
   /** Must have no errors. */
   readonly acl: AclFile | undefined;
   readonly role: Role;
-  readonly patternsForAll?: boolean;
+  readonly patternsFor?: 'all' | 'imported' | undefined;
 }
 
 export interface ImportReport {
@@ -43,11 +43,13 @@ export async function importMosquittoFiles(job: MosquittoImport, send: SendImpor
   const others = await importUsers(unlisted, { validateOnly: true });
   const withheld = new Set([...listed, ...others.filter(isDeleted).map(({ entry }) => entry.name)]);
   for (const { entry, result } of planned) if (result.outcome !== 'skipped') withheld.delete(entry.name);
-  const limitsPatterns = passwords !== undefined && job.patternsForAll !== true;
+  const node = await send({ validateOnly: true });
+  // without MQTT-only rules, a pattern for all users could open Kafka topics and AMQP queues to them
+  const { patternsFor = node.supportsMqttOnly || passwords === undefined ? 'all' : 'imported' } = job;
+  const limitsPatterns = patternsFor === 'imported';
   const { rules = [], findings = [] } =
     acl === undefined ? {} : rulesOfAcl(acl, { names: listed, withheld, limitsPatterns });
 
-  const node = await send({ validateOnly: true });
   const { added, warnings } = await (node.supportsMqttOnly ? importRules : importWideRules)(rules, job, send);
   const pending = planned.filter(isChange).map(({ entry }) => entry);
   const outcomes = validateOnly
@@ -202,7 +204,10 @@ async function patternWarnings(acl: AclFile | undefined, isLimited: boolean, sen
     rule.user === '*' && rule.effect === 'allow' ? rule : [],
   );
   if (grants.length === 0) return [];
-  if (!isLimited) return ['pattern lines apply to all users of the cluster, not only to the imported ones'];
+  if (!isLimited)
+    return [
+      'pattern lines apply to all users of the cluster, not only to the imported ones. To limit them, import with --patterns-for-imported',
+    ];
   const stored = grants.length - (await sendRules(grants, { validateOnly: true }, send));
   return [
     stored > 0
