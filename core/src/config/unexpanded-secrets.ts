@@ -18,7 +18,7 @@ const NOT_EXPANDED: Problem = {
   hint: `Give the secret itself. Only the file expands \${NAME}; there, $\${NAME} keeps the text`,
 };
 
-/** The secrets that contain a reference in place of a value. Only commands that run no node may ignore them. */
+/** The secrets that contain a reference in place of a value, whether or not a node would use them. */
 export function findUnexpandedSecrets({ draft, engines, engineTemplates = [], brokers }: Config): ConfigIssue[] {
   const plugins = { engines, engineTemplates, brokers };
   const sections = Object.keys(draft.root).filter((key) => !key.startsWith('x-') && !Object.hasOwn(plugins, key));
@@ -30,9 +30,14 @@ export function findUnexpandedSecrets({ draft, engines, engineTemplates = [], br
   ];
 }
 
+/** Those of {@link findUnexpandedSecrets} at or below these settings, for the code that is about to use them. */
+export function unexpandedSecretsIn(config: Config, settings: readonly string[]): ConfigIssue[] {
+  return findUnexpandedSecrets(config).filter(({ path }) => settings.some((one) => `${path}.`.startsWith(`${one}.`)));
+}
+
 /** The texts that an earlier release may have stored as the password of `admin`. */
-export function unexpandedAdminPasswords({ draft }: Config): readonly string[] {
-  return draft.unexpandedAdminPasswords;
+export function unexpandedAdminPasswords({ draft, access }: Config): readonly string[] {
+  return [...draft.unexpandedAdminPasswords, access.adminPassword ?? ''];
 }
 
 /** `schema` describes the value at `base`, and `inner` is relative to it. */

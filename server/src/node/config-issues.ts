@@ -13,7 +13,7 @@ export function configIssues(config: Config): ConfigIssue[] {
   const issues = findUnusableSettings(config).filter((issue) => !secrets.some(({ path }) => path === issue.path));
   // a rule with an unset variable is reported once, with that cause
   const isReported = (issue: ConfigIssue): boolean => issues.some(({ path }) => path.startsWith(`${issue.path}.`));
-  const more = [...accessRuleIssues(config), ...mappingIssues(config), ...fatalIssues(config)];
+  const more = [...accessRuleIssues(config), ...mappingIssues(config), ...secrets, ...brokerIssues(config)];
   return [...issues, ...more.filter((issue) => !isReported(issue))];
 }
 
@@ -76,7 +76,14 @@ function mappingIssues(config: Config): ConfigIssue[] {
 
 /** The issues with which a node refuses to start. */
 export function fatalIssues(config: Config): ConfigIssue[] {
-  return [...findUnexpandedSecrets(config), ...bridgeIssues(config), ...presenceIssues(config)];
+  // the stored users and instances decide whether the admin's password and a template are used
+  const isUsed = ({ path }: ConfigIssue): boolean =>
+    path === 'meta.password' ? config.meta.use === 'etcd' : !/^(access\.adminPassword$|engineTemplates\.)/.test(path);
+  return [...findUnexpandedSecrets(config).filter(isUsed), ...brokerIssues(config)];
+}
+
+function brokerIssues(config: Config): ConfigIssue[] {
+  return [...bridgeIssues(config), ...presenceIssues(config)];
 }
 
 /** Two brokers would both write the presence topic, and each would report the other's clients as disconnected. */

@@ -1,6 +1,6 @@
-import type { Config } from '@robustmq/core/config';
+import type { Config, ConfigIssue } from '@robustmq/core/config';
 import { founderOf, loadClusterTime, waitForClusterTime } from '@robustmq/core/internal';
-import { failOn, findUnexpandedSecrets } from '@robustmq/core/internal/config';
+import { failOn, unexpandedSecretsIn } from '@robustmq/core/internal/config';
 import { AddedEngines, refuseNameClash } from '../features/engines/added-engines.ts';
 import { EngineChanges } from '../features/engines/engine-changes.ts';
 import { followAddedEngines } from '../features/engines/rows.ts';
@@ -83,7 +83,10 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const config = await steps.run('the owners of instances', () => settleClashes(parts.config));
   parts.config = config;
   for (const warning of clashWarnings(config)) logger.warn({}, warning);
+  const engineSecrets = (given: Config): ConfigIssue[] =>
+    unexpandedSecretsIn(given, ['engines', ...rows.current.instances.map((one) => `engineTemplates.${one.template}`)]);
   failOn(fatalIssues(config));
+  failOn(engineSecrets(config));
   refuseNameClash(config, rows.current);
   // a cluster on etcd gets no default journal: it may have only two nodes, and a majority of two tolerates no failure
   const journal = parts.member === undefined ? undefined : await journalOf(config);
@@ -125,7 +128,8 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   await startBrokers(parts, { ...context, memory: local.memory, access: local.access, storage, schemas });
 
   const reloadRules = (now: Config): readonly string[] => {
-    failOn(findUnexpandedSecrets(now));
+    // a reload applies no other secrets
+    failOn(engineSecrets(now));
     const effective = withClusterDefaults(now);
     const needRestart = reload(config, { ...effective, policy: added.policyOf(effective) }, storage);
     added.configure(effective);
@@ -149,7 +153,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
     reloadWithEngines: (given) =>
       engines.exclusively(async () => {
         const now = await settleClashes(given);
-        failOn(findUnexpandedSecrets(now));
+        failOn(engineSecrets(now));
         const isApplied = await added.reloadEngines(withClusterDefaults(now));
         return [...(isApplied ? [] : ['engines']), ...reloadRules(now).filter((name) => name !== 'engines')];
       }),

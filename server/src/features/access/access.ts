@@ -4,13 +4,14 @@ import type { Config } from '@robustmq/core/config';
 import type { Problem } from '../../node/readiness.ts';
 import { AdminBypass } from './admin-bypass.ts';
 import type { AuditLog } from './audit-log.ts';
+import { adminPasswordOf } from './first-admin.ts';
 
 /**
  * Builds access control from the settings. The cluster's users and rules are loaded later by `open`.
  * @throws TOKEN_KEYS_INVALID
  */
 export async function accessOf(
-  { access: { rules, tokens, hook, auditFile: _, ...settings } }: Config,
+  config: Config,
   world: {
     readonly clock: Clock;
     readonly random: Random;
@@ -18,6 +19,8 @@ export async function accessOf(
     readonly audit: AuditLog | undefined;
   },
 ): Promise<{ readonly access: Access; readonly warnings: () => readonly Problem[] }> {
+  const { rules, tokens, hook, auditFile: _, adminPassword: _written, ...settings } = config.access;
+  const adminPassword = adminPasswordOf(config);
   const { audit, ...rest } = world;
   // imported lazily, since few nodes need them
   const byToken = tokens && (await (await import('./tokens.ts')).openTokens(tokens, world.logger, world.clock));
@@ -26,7 +29,7 @@ export async function accessOf(
     {
       ...rest,
       ...(audit && { audit: (event) => audit.record(event), auditSynced: () => audit.synced() }),
-      settings: { ...settings, rules: rules.flatMap(rulesOf) },
+      settings: { ...settings, ...(adminPassword && { adminPassword }), rules: rules.flatMap(rulesOf) },
     },
     [byToken, byHook].filter((external) => external !== undefined),
   );
