@@ -26,6 +26,7 @@ export { keysOfSalted, scramProof } from './access/scram.ts';
 export { newPassword } from './access/secrets.ts';
 export { type StoredPrincipal, storedPrincipal } from './access/stored-principal.ts';
 export { isUnexpandedPassword, UNEXPANDED_PASSWORD } from './access/unexpanded-password.ts';
+export { hasSamePassword } from './access/user-import.ts';
 export { withAuthor } from './delayed/intake-author.ts';
 export { delayedCursorOf } from './delayed/listing.ts';
 export { DELAY_HEADERS, type IntakeRequest, parseIntakeRequest, parseIsoTime } from './delayed/when.ts';

@@ -89,7 +89,7 @@ test('without amqpVirtualHost, the import and the refusal name that setting', ()
       expect((await subscribe(device, filter)).properties.reasonString).toContain('amqpVirtualHost');
   }));
 
-test('an import reports wider access, may demote its caller, and fails if it cannot revoke', () =>
+test('an import reports wider access, and fails if it cannot revoke', () =>
   withNode({ sets }, async (node) => {
     for (const role of ['write', 'admin']) await http(node, `PUT v1/users/${role}`, { role, password: PASSWORD });
     await run(node, 'acl add allow app read topic salaries');
@@ -103,7 +103,7 @@ test('an import reports wider access, may demote its caller, and fails if it can
     expect(json.imported).toMatchObject({ users: 4, permissions: 2 });
     expect(json.warnings.map((text) => text.split(':')[0])).toEqual([
       'anonymous, guest',
-      'boss',
+      'admin, boss',
       'write',
       'app',
       'token',

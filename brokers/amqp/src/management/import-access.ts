@@ -1,36 +1,68 @@
 /** Imports the users and permissions of a definitions file. An item that throws is reported as skipped. */
+import { hasSamePassword } from '@robustmq/broker-common/internal';
 import type { AccessRule } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
-import { Accounts } from './accounts.ts';
+import { Accounts, ADMIN_TAG } from './accounts.ts';
 import { badRequest, type Call } from './call.ts';
 import { type Json, parseName } from './json.ts';
 import { replacing } from './not-replaced.ts';
+import type { Overwritten } from './overwritten.ts';
 import { Permissions, restrictedRights } from './permission-changes.ts';
 import { RIGHTS, type Right } from './permission-rules.ts';
 import { parsePattern, parsePermission, parseTopicPermission } from './permissions.ts';
-import { putUser } from './users.ts';
+import { parseUser, putUser } from './users.ts';
 
 const UNTIL_UPGRADED = 'while a node runs an older release';
 /** The empty pattern would still match the empty routing key. */
 const NO_ROUTING_KEY = '[^\\s\\S]';
 
-/** The users and vhosts of one import whose topic permission could not be stored. */
-type Unrestricted = Set<string>;
+/** The user that a node creates at its first start. */
+const FIRST_ADMIN = 'admin';
+
+/** What the items of one import share. */
+export interface AccessImport {
+  readonly call: Call;
+  readonly overwritten: Overwritten;
+  /** The users and vhosts whose topic permission could not be stored. */
+  readonly failed: Set<string>;
+}
+
 type Skip = (reason: string) => void;
 
-export async function importUser(call: Call, item: Json): Promise<void> {
+/** The caller and the first admin keep their passwords and roles, so that a file never locks the operator out. */
+export async function importUser({ call, overwritten }: AccessImport, item: Json, skip: Skip): Promise<void> {
   checkWholeFile(call);
   const { name } = item;
   if (typeof name !== 'string') throw badRequest('a user needs a name');
   const accounts = new Accounts(call);
+  const row = await accounts.access.readUser(name);
+  const isKept = name === call.request.principal.name || (name === FIRST_ADMIN && row?.role === 'admin');
+  const advice = `To change them, send PUT /api/users/${name}`;
+  // a stored user would decide on the logins that a token, a certificate or the hook now admits
+  if (isKept && row === undefined) throw badRequest(`the importing user keeps its login and role. ${advice}`);
   // every export of RabbitMQ has a guest, who is never imported
-  await replacing(name !== 'guest' && accounts.access.hasUser(name), () =>
-    putUser(call, accounts, name, item, 'import'),
-  );
+  await replacing(name !== 'guest' && row !== undefined && !isKept, async () => {
+    const parsed = parseUser(name, item);
+    const hasOtherPassword = row !== undefined && !parsed.exists && !(await hasSamePassword(parsed, row));
+    const isAdmin = row?.role === 'admin';
+    const keptTags = [...(isAdmin ? [ADMIN_TAG] : []), ...parsed.tags.filter((tag) => tag !== ADMIN_TAG)];
+    const user = isKept ? { tags: keptTags, exists: true } : parsed;
+    const { before, change } = await putUser(accounts, name, user);
+    if (before === undefined) overwritten.newUsers.add(name);
+    const replaced = hasOtherPassword && !isKept ? overwritten.password(name) : '';
+    const tags = { user: name, right: 'tags', from: before?.tags.join() ?? '', to: user.tags.join() } as const;
+    call.changed(`import the user ${change}${replaced}${overwritten.rights([tags])}`);
+    if (isKept && (hasOtherPassword || isAdmin !== parsed.tags.includes(ADMIN_TAG)))
+      skip(`imported, but it keeps its password and role. ${advice}`);
+  });
 }
 
 /** Import these before the permissions, which would otherwise allow all routing keys for a moment. */
-export async function importTopicPermission(call: Call, item: Json, failed: Unrestricted, skip: Skip): Promise<void> {
+export async function importTopicPermission(
+  { call, overwritten, failed }: AccessImport,
+  item: Json,
+  skip: Skip,
+): Promise<void> {
   const { permissions, user, vhost } = await targetOf(call, item);
   const problems: string[] = [];
   const permission = parseTopicPermission(
@@ -64,14 +96,29 @@ export async function importTopicPermission(call: Call, item: Json, failed: Unre
       failed.add(JSON.stringify([user, vhost]));
       throw error;
     });
-    call.changed(`import the topic permission ${JSON.stringify({ user, ...permission })}`);
+    // without a topic permission, all routing keys are allowed
+    const changes = (['write', 'read'] as const).map((right) => ({
+      user,
+      vhost,
+      exchange: permission.exchange,
+      right,
+      from: stored?.[right] ?? '.*',
+      to: permission[right],
+    }));
+    call.changed(
+      `import the topic permission ${JSON.stringify({ user, ...permission })}${overwritten.rights(changes)}`,
+    );
   }
   await permissions.translated.reportRemaining(rules, (reason) => skip(`imported, but ${reason}`));
   if (problems.length > 0) throw badRequest(`${problems.join('; ')}. Such a pattern allows no routing key`);
 }
 
 /** Calls `skip` for each pattern that cannot be applied, which then allows nothing. */
-export async function importPermission(call: Call, item: Json, failed: Unrestricted, skip: Skip): Promise<void> {
+export async function importPermission(
+  { call, overwritten, failed }: AccessImport,
+  item: Json,
+  skip: Skip,
+): Promise<void> {
   const { permissions, user, vhost } = await targetOf(call, item, skip);
   if (failed.has(JSON.stringify([user, vhost])))
     throw badRequest('a topic permission that restricts this permission was not imported');
@@ -87,7 +134,8 @@ export async function importPermission(call: Call, item: Json, failed: Unrestric
   const isReplacing = stored !== undefined && RIGHTS.some((right) => stored[right] !== permission[right]);
   // a name without a stored user may log in with a certificate or a token, or be added later
   await replacing(isReplacing, () => permissions.set(user, permission));
-  call.changed(`import the permissions ${JSON.stringify({ user, ...permission })}`);
+  const changes = RIGHTS.map((right) => ({ user, vhost, right, from: stored?.[right] ?? '', to: permission[right] }));
+  call.changed(`import the permissions ${JSON.stringify({ user, ...permission })}${overwritten.rights(changes)}`);
   if (isTranslated)
     skip(
       `imported as access rules ${UNTIL_UPGRADED}. They apply in all protocols, and publishing needs write on each queue. Import again after the upgrade`,

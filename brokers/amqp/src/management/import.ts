@@ -6,7 +6,6 @@ import { DEFAULT_HOST } from '../topology/catalog.ts';
 import { changedArguments } from '../topology/declarations.ts';
 import { typeOf } from '../topology/policies/applied.ts';
 import { hasAmqpOnlyUser } from '../topology/shared-topics.ts';
-import { Accounts } from './accounts.ts';
 import { parseBinding } from './bindings.ts';
 import { badRequest, type Call } from './call.ts';
 import { importClusterName, isClusterName } from './cluster-name.ts';
@@ -19,10 +18,11 @@ import { importHostLimits, importUserLimits, isHostLimits, limitsOfUsers } from 
 import { mapInBatches } from './listing.ts';
 import { isFromRabbitMq, migratedUsers } from './migrated-users.ts';
 import { NotReplaced } from './not-replaced.ts';
+import { type Overwrites, Overwritten } from './overwritten.ts';
 import { importPolicy, isOperatorPolicy } from './policies.ts';
 import { parseHostName } from './vhosts.ts';
 
-export interface ImportReport {
+export interface ImportReport extends Overwrites {
   /** Counts per section of the file, including items that already existed. */
   readonly imported: Record<string, number>;
   readonly skipped: {
@@ -45,7 +45,7 @@ const MAX_FAILURES_SHOWN = 10;
 
 /**
  * Imports what it can from a definitions file and reports the rest. As in RabbitMQ, it overwrites users, permissions
- * and policies, and removes nothing.
+ * and policies, and removes nothing. {@link importUser} has the one exception.
  */
 export class Import {
   readonly #call: Call;
@@ -103,24 +103,12 @@ export class Import {
       await (await call.session(this.#vhostOf(item))).bind(parseBinding(ends, item));
     });
     const users = this.#items('users');
-    // the caller comes last, because the file may take away the right to import
-    const caller = call.request.principal.name;
-    const isStored = Accounts.areSupported(call) && new Accounts(call).access.hasUser(caller);
-    const own = users.findLast((item) => isStored && item['name'] === caller);
-    const addUser = (item: Json): Promise<void> => importUser(call, item);
-    await this.#importSection(
-      'users',
-      addUser,
-      users.filter((item) => item !== own),
-    );
-    const unrestricted = new Set<string>();
-    if (this.#sections.has('topic_permissions'))
-      await this.#importSection('topic_permissions', (item) =>
-        importTopicPermission(call, item, unrestricted, (reason) => this.#skip('topic_permissions', item, reason)),
-      );
-    await this.#importSection('permissions', (item) =>
-      importPermission(call, item, unrestricted, (reason) => this.#skip('permissions', item, reason)),
-    );
+    const access = { call, overwritten: new Overwritten(), failed: new Set<string>() };
+    const importAccess = (section: string, importItem: typeof importUser): Promise<void> =>
+      this.#importSection(section, (item) => importItem(access, item, (reason) => this.#skip(section, item, reason)));
+    await importAccess('users', importUser);
+    if (this.#sections.has('topic_permissions')) await importAccess('topic_permissions', importTopicPermission);
+    await importAccess('permissions', importPermission);
     // limits come last, because a virtual host may have more queues than its limit allows
     await this.#importSome('parameters', isHostLimits, (item) => importHostLimits(call, this.#vhostOf(item), item));
     for (const item of this.#hostLimits)
@@ -135,15 +123,16 @@ export class Import {
     for (const [section, items] of this.#sections)
       if (!SECTIONS.includes(section))
         for (const item of items) this.#skip(section, item, 'this section is not supported');
-    if (own !== undefined) await this.#importSection('users', addUser, [own]);
+    const overwrites = access.overwritten.report();
+    const overwritesText = Object.keys(overwrites).length > 0 ? `. Overwritten: ${JSON.stringify(overwrites)}` : '';
     if (this.#notReplaced.length > 0)
       throw badRequest(
-        `${this.#notReplaced.length} of the existing definitions could not be replaced, and still apply. The rest was imported. ${this.#notReplaced.slice(0, MAX_FAILURES_SHOWN).join('; ')}`,
+        `${this.#notReplaced.length} of the existing definitions could not be replaced, and still apply. The rest was imported. ${this.#notReplaced.slice(0, MAX_FAILURES_SHOWN).join('; ')}${overwritesText}`,
       );
     const names = [...users, ...this.#items('permissions')].map(({ name, user }) => String(user ?? name));
     const warnings =
       this.#targetVhost === undefined ? await importWarnings(call, new Set(names), this.#separateQueues) : [];
-    return { ...this.#report, ...(warnings.length > 0 && { warnings }) };
+    return { ...this.#report, ...overwrites, ...(warnings.length > 0 && { warnings }) };
   }
 
   async #addHosts(): Promise<void> {
@@ -251,19 +240,15 @@ export class Import {
     );
   }
 
-  async #importSection(
-    section: string,
-    importItem: (item: Json) => Promise<void>,
-    items = this.#items(section),
-  ): Promise<void> {
+  async #importSection(section: string, importItem: (item: Json) => Promise<void>): Promise<void> {
     const concurrency = { bindings: BINDING_CONCURRENCY, policies: POLICY_CONCURRENCY }[section];
     const taken = await mapInBatches(
       this.#call,
-      items,
+      this.#items(section),
       (item) => this.#tryImport(section, item, () => importItem(item)),
       concurrency,
     );
-    this.#report.imported[section] = (this.#report.imported[section] ?? 0) + taken.filter(Boolean).length;
+    this.#report.imported[section] = taken.filter(Boolean).length;
   }
 
   /** A rejected item is skipped; any other failure aborts the import. */

@@ -44,7 +44,9 @@ export const userEndpoints: readonly Endpoint[] = [
       const accounts = accountsFor(call, `set the user ${name}`);
       const body = parseObject(call.request.body);
       if (body['tags'] === undefined) throw badRequest('tags is required, and may be empty');
-      return createdOrNoContent(await putUser(call, accounts, name, body));
+      const { before, change } = await putUser(accounts, name, parseUser(name, body));
+      call.changed(`set the user ${change}`);
+      return createdOrNoContent(before === undefined);
     },
   ),
   endpoint('DELETE users/{user}', 'Deletes a user with its permissions and access rules', async (call) => {
@@ -63,15 +65,12 @@ export function accountsFor(call: Call, about: string): Accounts {
   return new Accounts(call);
 }
 
-/** @returns whether the user is new */
+/** @returns the user as it was, and the change as the audit log shows it */
 export async function putUser(
-  call: Call,
   accounts: Accounts,
   name: string,
-  json: Json,
-  verb = 'set',
-): Promise<boolean> {
-  const { tags, ...credentials } = parseUser(name, json);
+  { tags, ...credentials }: ParsedUser,
+): Promise<{ readonly before: User | undefined; readonly change: string }> {
   const before = await accounts.find(name);
   if (before === undefined && credentials.exists === true)
     throw badRequest(`the password_hash '${REDACTED}' keeps the password of an existing user: send a password`);
@@ -83,15 +82,14 @@ export async function putUser(
       : before.role;
   if (role !== before?.role) for (const patterns of before?.permissions ?? []) checkRoleAllows(name, role, patterns);
   await accounts.change(name, () => ({ tags }), { role, ...credentials });
-  call.changed(`${verb} the user ${JSON.stringify({ name, role, tags })}`);
-  return before === undefined;
+  return { before, change: JSON.stringify({ name, role, tags }) };
 }
 
 interface ParsedUser extends Pick<UserChange, 'password' | 'passwordHash' | 'exists'> {
   readonly tags: readonly string[];
 }
 
-function parseUser(name: string, json: Json): ParsedUser {
+export function parseUser(name: string, json: Json): ParsedUser {
   if (name === 'guest')
     throw badRequest(
       'RabbitMQ admits guest only from its own machine, which would not apply here: use another name, or robust-server user add',

@@ -63,7 +63,11 @@ function problemOf({ name, password, passwordHash }: ImportedUser): string | und
   return password === undefined ? passwordHashProblem(passwordHash) : 'it has both a password and a hash';
 }
 
-async function hasSamePassword({ password, passwordHash }: ImportedUser, current: UserRow): Promise<boolean> {
+/** False also if a hash cannot be compared with what is stored. */
+export async function hasSamePassword(
+  { password, passwordHash }: { readonly password?: string; readonly passwordHash?: PasswordHash | null },
+  current: UserRow,
+): Promise<boolean> {
   if (password !== undefined) return isPasswordOf(current, password);
-  return passwordHash === undefined ? !hasPassword(current) : isSameHash(passwordHash, current.passwordHash);
+  return passwordHash ? isSameHash(passwordHash, current.passwordHash) : !hasPassword(current);
 }

@@ -1,0 +1,52 @@
+import { matchesEverything, type Right } from './permission-rules.ts';
+
+interface WidenedPermission {
+  readonly user: string;
+  readonly vhost?: string;
+  /** Set for a topic permission. */
+  readonly exchange?: string;
+  readonly right: Right | 'tags';
+  readonly from: string;
+  readonly to: string;
+}
+
+export interface Overwrites {
+  readonly replacedPasswords?: readonly string[];
+  /** Includes each changed pattern that is not clearly narrower. */
+  readonly widenedPermissions?: readonly WidenedPermission[];
+}
+
+/** The access that an import has given beyond what was there. Each method returns a suffix for the audit line. */
+export class Overwritten {
+  /** The users that this import has created, who had nothing to widen. */
+  readonly newUsers: Set<string> = new Set();
+  readonly #passwords: string[] = [];
+  readonly #permissions: WidenedPermission[] = [];
+
+  password(user: string): string {
+    this.#passwords.push(user);
+    return ', replacing its password';
+  }
+
+  rights(changes: readonly WidenedPermission[]): string {
+    const widened = changes.filter((change) => !this.newUsers.has(change.user) && mayWiden(change));
+    this.#permissions.push(...widened);
+    return widened.length === 0 ? '' : `, widening ${widened.map(({ right }) => right).join(' and ')}`;
+  }
+
+  report(): Overwrites {
+    return {
+      ...(this.#passwords.length > 0 && { replacedPasswords: this.#passwords }),
+      ...(this.#permissions.length > 0 && { widenedPermissions: this.#permissions }),
+    };
+  }
+}
+
+function mayWiden({ exchange, right, from, to }: WidenedPermission): boolean {
+  if (to === from || (exchange === undefined && (to === '' || to === '^$'))) return false;
+  if (right === 'tags') return to.split(',').some((tag) => !from.split(',').includes(tag));
+  if (matchesEverything(from)) return false;
+  // a literal prefix covers the patterns that extend it, unless they have alternatives or repeat its last character
+  const prefix = /^(\^(?:[\w-]|\\\.)+)(?:\.\*)?$/.exec(from)?.[1];
+  return prefix === undefined || !to.startsWith(prefix) || /^[*?{]|\|/.test(to.slice(prefix.length));
+}
