@@ -218,6 +218,7 @@ export {
 } from './topics/internal-names.ts';
 export { skipProducerIds } from './topics/producer-ids.ts';
 export { restoredEndsOf, startAfterRestore } from './topics/restored-start.ts';
+export { QUEUE_NAME_ANNOTATION, queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from './topics/separate-queues.ts';
 export { resolveSettings, settingsOfPolicy, valueAt } from './topics/settings.ts';
 export { isShardLimitError } from './topics/shard-limit.ts';
 export { archiveTiers, instancesOf, unreachedTierWarnings } from './topics/tiers.ts';

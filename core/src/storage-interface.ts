@@ -80,7 +80,7 @@ export interface InternalStorage extends Required<Storage> {
   waitForEngine(instance: string): Promise<void>;
   /** The first step of a stop. A node with many shards gives them to other brokers, for about `timeoutMs` at most. */
   handOverInBatches(timeoutMs: number, batchShards?: number): Promise<void>;
-  /** Applies a single node's rules to the topics that have kept settings of its previous rules. */
+  /** Applies the rules to the topics that have kept settings of previous rules. */
   acceptHeldRules(): Promise<void>;
   /** Undefined unless the instance is open and its engine can leave deleted data in the store. */
   erasureOf(instance: string): EngineErasure | undefined;

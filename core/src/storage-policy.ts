@@ -1,14 +1,17 @@
+import type { StorageAdapter } from './adapter.ts';
 import { checkEnginesEverywhere } from './cluster/engines-everywhere.ts';
 import { featuresOfSettings } from './cluster/features.ts';
 import type { SharedPolicy } from './cluster/shared-policy.ts';
 import { requireFeature } from './cluster/used-features.ts';
 import type { ShardEnvironment } from './shard/environment.ts';
 import type { PolicyOptions } from './storage-interface.ts';
+import type { StorageProblem } from './storage-options.ts';
 import { exceededLimitWarnings, storedBatchWarnings } from './topics/batch-limits.ts';
 import { checkPolicy } from './topics/check-policy.ts';
 import { HeldRules } from './topics/held-rules.ts';
-import { policyFor, type TopicPolicy } from './topics/policy.ts';
-import { listOfTopics, refuseRiskyPolicy } from './topics/policy-risks.ts';
+import { HELD_ORIGIN, type PolicyWithHolds, type TopicPolicy } from './topics/policy.ts';
+import { listOfTopics, refuseRiskyPolicy, withEngines } from './topics/policy-risks.ts';
+import { QUEUE_NAME_ANNOTATION, queueOfSeparateTopic } from './topics/separate-queues.ts';
 import { settingsOfPolicy } from './topics/settings.ts';
 import type { TopicRow, TopicTable } from './topics/table.ts';
 
@@ -29,13 +32,23 @@ export class StoragePolicy {
   async holdRiskyRules(): Promise<void> {
     this.heldRules = await HeldRules.open(this.#environment, this.#table);
     this.#table.setPolicy(this.heldRules.adopt(this.#table.policy));
-    for (const { code, detail } of this.heldRules.warnings()) this.#environment.logger.warn({ code }, detail);
   }
 
-  async acceptHeldRules(): Promise<void> {
+  async acceptHeldRules(storage: Pick<StorageAdapter, 'alterTopic'>): Promise<void> {
     this.heldRules?.forget();
     this.apply(this.#table.policy);
     await this.heldRules?.save();
+    for (const [name] of this.#heldPaths()) {
+      const annotations = { [QUEUE_NAME_ANNOTATION]: queueOfSeparateTopic(name) ?? null };
+      await storage.alterTopic(name, { annotations }, { allowWeakerDurability: true });
+    }
+  }
+
+  warnings(): StorageProblem[] {
+    const topics = this.#heldPaths().map(([name, paths]) => `${name} (${paths.join(', ')})`);
+    if (topics.length === 0) return [];
+    const detail = `the configured rules put records at risk, so these topics keep their previous settings: ${listOfTopics(topics)}. Correct the rules, or accept them: robust-server cluster rules --apply --accept-data-loss`;
+    return [{ code: 'RULES_HELD', where: 'topic rules', detail }];
   }
 
   set(policy: TopicPolicy, shared: SharedPolicy | undefined, { protectData = false }: PolicyOptions = {}): void {
@@ -59,6 +72,16 @@ export class StoragePolicy {
     else await shared.set(policy);
   }
 
+  #heldPaths(): (readonly [topic: string, paths: string[]])[] {
+    const { held }: PolicyWithHolds = this.#table.policy;
+    return [...this.#table.rows()].flatMap(({ name }) => {
+      if (!held?.has(name) && queueOfSeparateTopic(name) === undefined) return [];
+      const origins = this.#table.get(name)?.topic.origins ?? {};
+      const paths = Object.keys(origins).filter((path) => origins[path] === HELD_ORIGIN);
+      return paths.length === 0 ? [] : [[name, paths] as const];
+    });
+  }
+
   #refuseRiskyPolicy(rows: Iterable<TopicRow>, policy: TopicPolicy): void {
     const to = this.heldRules?.preview(policy) ?? policy;
     refuseRiskyPolicy(rows, { from: this.#table.policy, to }, this.#environment.engines);
@@ -68,7 +91,7 @@ export class StoragePolicy {
     const { engines, logger } = this.#environment;
     const limitOf = (instance: string): number | undefined => engines.get(instance)?.capabilities.maxBatchBytes;
     const topicsByWarning = new Map<string, string[]>();
-    for (const change of this.#table.setPolicy(policyFor(this.heldRules?.adopt(policy) ?? policy, engines)))
+    for (const change of this.#table.setPolicy(withEngines(this.heldRules?.adopt(policy) ?? policy, engines)))
       for (const warning of [
         ...storedBatchWarnings(change, limitOf),
         ...exceededLimitWarnings(change.after, limitOf),

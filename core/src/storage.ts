@@ -61,7 +61,8 @@ import { storageStatus } from './storage-status.ts';
 import { TopicChanges, unknownTopic } from './topics/changes.ts';
 import { droppedBytes } from './topics/dropped-segments.ts';
 import { type DeleteOptions, Holds } from './topics/hold.ts';
-import { policyFor, type TopicPolicy } from './topics/policy.ts';
+import type { TopicPolicy } from './topics/policy.ts';
+import { withEngines } from './topics/policy-risks.ts';
 import { ProducerIds } from './topics/producer-ids.ts';
 import { shardLimitWarnings } from './topics/shard-limit.ts';
 import { StoredBytes } from './topics/stored.ts';
@@ -147,7 +148,7 @@ class NodeStorage implements InternalStorage {
     this.holds = this.services.set(Holds, this.#environment.holds);
     this.services.set(SnapshotPause, this.#environment.pause);
     this.services.set(AppendFences, this.#environment.fences);
-    this.#table = new TopicTable(options, policyFor(options.policy, options.engines));
+    this.#table = new TopicTable(options, withEngines(options.policy, options.engines));
     this.#producerIds = new ProducerIds(
       options.meta,
       options.random,
@@ -213,6 +214,7 @@ class NodeStorage implements InternalStorage {
     // join before storing timestamps or deleting anything, since the cluster time also depends on the other nodes'
     // clocks
     await this.#cluster.join();
+    for (const { code, detail } of this.#policies.warnings()) this.#environment.logger.warn({ code }, detail);
     await this.#manifests.start(this.#stopping.signal);
     this.#table.listen((event) => this.#topicChanged(event));
     for (const instance of this.#environment.engines.values()) this.#watchHealth(instance);
@@ -221,7 +223,7 @@ class NodeStorage implements InternalStorage {
   }
 
   acceptHeldRules(): Promise<void> {
-    return this.#policies.acceptHeldRules();
+    return this.#policies.acceptHeldRules(this);
   }
 
   enginesChanged(added?: EngineInstance): void {
@@ -462,7 +464,7 @@ class NodeStorage implements InternalStorage {
       replaced: this.#cluster.replaced,
       cluster: [
         ...this.#cluster.warnings(),
-        ...(this.#policies.heldRules?.warnings() ?? []),
+        ...this.#policies.warnings(),
         ...this.#background.warnings(),
         ...this.#manifests.warnings(),
         ...shardLimitWarnings(this.#table.shards, this.#environment.tuning.maxShards),

@@ -105,7 +105,6 @@ export {
   leavesMqttPublishers,
   MAX_SEPARATE_NAME_LENGTH,
   mayReadAndWrite,
-  SEPARATE_QUEUE_PREFIX,
 } from './topics/name-claims.ts';
 export { MAX_PRIORITY_ANNOTATION, priorityShardOf } from './topics/priority-shard.ts';
 export { isReservedTopic, reserveTopics } from './topics/reserved-topics.ts';

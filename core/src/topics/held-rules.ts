@@ -10,10 +10,9 @@ import { RobustError } from '../errors.ts';
 import { META_LIMITS } from '../meta/port.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
-import type { StorageProblem } from '../storage-options.ts';
-import { HELD_ORIGIN, type HeldSettings, type PolicyWithHolds, type TopicPolicy } from './policy.ts';
-import { listOfTopics, settingsToHold } from './policy-risks.ts';
-import { globMatches, mergeOverrides, overridesOf } from './settings.ts';
+import type { HeldSettings, PolicyWithHolds, TopicPolicy } from './policy.ts';
+import { listOfTopics, settingsToHold, withEngines } from './policy-risks.ts';
+import { mergeOverrides, overridesOf, ruleOf } from './settings.ts';
 import { type TopicTable, topicOf } from './table.ts';
 
 /** Earlier releases ignore this row, and snapshots leave it out. */
@@ -85,7 +84,7 @@ export class HeldRules {
     const { held } = this.#holdsUnder(policy);
     if (held.size === 0) return policy;
     const kept = [...held].map(([name, settings]) => {
-      const { overrides = {} } = policy.rules.find(({ match }) => globMatches(match, name)) ?? {};
+      const { overrides = {} } = ruleOf(name, this.#table.get(name)?.row.overrides ?? {}, policy.rules) ?? {};
       return { match: name, overrides: mergeOverrides(overrides, overridesOf(settings)) };
     });
     const first = { ...policy, rules: [...kept, ...policy.rules] };
@@ -118,22 +117,12 @@ export class HeldRules {
     return this.#lastSave;
   }
 
-  warnings(): StorageProblem[] {
-    const topics = [...this.#held].flatMap(([name, settings]) => {
-      // a setting that the topic has got since then is no longer held
-      const paths = [...settings.keys()].filter((path) => this.#table.get(name)?.topic.origins[path] === HELD_ORIGIN);
-      return paths.length === 0 ? [] : `${name} (${paths.join(', ')})`;
-    });
-    if (topics.length === 0) return [];
-    const detail = `the configured rules put records at risk, so these topics keep their previous settings: ${listOfTopics(topics)}. Correct the rules, or accept them: robust-server cluster rules --apply --accept-data-loss`;
-    return [{ code: 'RULES_HELD', where: 'topic rules', detail }];
-  }
-
   close(): Promise<void> {
     return this.#saving.stop();
   }
 
   #holdsUnder(policy: TopicPolicy): { held: Map<string, HeldSettings>; needed: TopicPolicy[] } {
+    const { engines } = this.#environment;
     const to = plain(policy);
     const held = new Map<string, HeldSettings>();
     const needed = new Set<TopicPolicy>();
@@ -142,8 +131,8 @@ export class HeldRules {
       if (JSON.stringify(from) === JSON.stringify(to)) continue;
       for (const row of this.#table.rows()) {
         const before = held.get(row.name) ?? new Map<string, unknown>();
-        const after = topicOf(row, { ...to, held });
-        const settings = settingsToHold(topicOf(row, from), after, this.#environment.engines);
+        const after = topicOf(row, { ...withEngines(to, engines), held });
+        const settings = settingsToHold(topicOf(row, withEngines(from, engines)), after, engines);
         if (settings.size === 0) continue;
         held.set(row.name, new Map([...before, ...settings]));
         needed.add(from);

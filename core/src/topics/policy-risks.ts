@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Topic } from '../adapter.ts';
 import { RobustError } from '../errors.ts';
 import type { EngineInstance } from '../storage-options.ts';
-import type { HeldSettings, TopicPolicy } from './policy.ts';
+import { type HeldSettings, type PolicyWithHolds, policyFor, type TopicPolicy } from './policy.ts';
 import { removalLimits, valueAt } from './settings.ts';
 import { type TopicRow, topicOf } from './table.ts';
 import { instancesOf } from './tiers.ts';
@@ -17,6 +17,14 @@ const MAX_LISTED_TOPICS = 5;
 /** The settings that say where records are stored. They are valid only in combination. */
 const STORAGE_PATHS = ['engine', 'engineSettings', 'archive.to', 'archive.after', 'archive.within', 'archive.tiers'];
 
+/** Adds all that resolving a topic needs to know about the engines. */
+export function withEngines(policy: TopicPolicy, engines: ReadonlyMap<string, EngineInstance>): PolicyWithHolds {
+  return {
+    ...policyFor(policy, engines),
+    protectedSettings: (before, after) => settingsToHold(before, after, engines, { isRuleChosen: false }),
+  };
+}
+
 /** @throws RULES_RISK_DATA */
 export function refuseRiskyPolicy(
   rows: Iterable<TopicRow>,
@@ -24,8 +32,9 @@ export function refuseRiskyPolicy(
   engines: ReadonlyMap<string, EngineInstance>,
 ): void {
   const risks: string[] = [];
+  const to = withEngines(change.to, engines);
   for (const row of rows) {
-    const [before, after] = [topicOf(row, change.from), topicOf(row, change.to)];
+    const [before, after] = [topicOf(row, change.from), topicOf(row, to)];
     const risk = weakerStorage(before.settings, after.settings, engines) ?? lostProtections(before, after)[0]?.text;
     if (risk !== undefined) risks.push(`${row.name} (${risk})`);
   }
@@ -44,8 +53,9 @@ export function settingsToHold(
   before: Topic,
   after: Topic,
   engines: ReadonlyMap<string, EngineInstance>,
+  { isRuleChosen = true }: { readonly isRuleChosen?: boolean } = {},
 ): HeldSettings {
-  const paths = lostProtections(before, after).map(({ path }) => path);
+  const paths = lostProtections(before, after, isRuleChosen).map(({ path }) => path);
   const canStay = instancesOf(before.settings).every((instance) => engines.has(instance));
   const isChanged = (path: string): boolean =>
     !isDeepStrictEqual(valueAt(before.settings, path), valueAt(after.settings, path));
@@ -67,13 +77,13 @@ interface LostProtection {
 /**
  * Describes each way in which the topic would lose records by falling back to a default. A limit that is written in a
  * rule, or changed in the defaults, counts as intentional. A limit that applies only because a rule was removed, or is
- * no longer the first match, does not.
+ * no longer the first match, does not. Nor does a limit of a rule that nobody has chosen for this topic.
  */
-function lostProtections(before: Topic, after: Topic): LostProtection[] {
+function lostProtections(before: Topic, after: Topic, isRuleChosen = true): LostProtection[] {
   // a mirror's defaults are the settings of its source
   const isDefault = ({ origins, mirror }: Topic, path: string): boolean =>
     origins[path] === 'default' || valueAt(mirror?.taken, path) !== undefined;
-  const fellBack = (path: string): boolean => !isDefault(before, path) && isDefault(after, path);
+  const fellBack = (path: string): boolean => !isRuleChosen || (!isDefault(before, path) && isDefault(after, path));
   const lost: LostProtection[] = [];
   const add = (path: string, from: unknown, to: unknown): void => {
     lost.push({ path, text: `${path} would fall back from ${from} in ${before.origins[path]} to the default ${to}` });

@@ -1,4 +1,4 @@
-import type { TopicOverrides, TopicSettings } from '../adapter.ts';
+import type { Topic, TopicOverrides, TopicSettings } from '../adapter.ts';
 
 /**
  * The topic rules and defaults from the configuration. The first matching rule overrides `defaults`, setting by
@@ -20,6 +20,8 @@ export type HeldSettings = ReadonlyMap<string, unknown>;
 export interface PolicyWithHolds extends TopicPolicy {
   /** By topic name, the values from previous rules that apply instead of those of these rules and defaults. */
   readonly held?: ReadonlyMap<string, HeldSettings>;
+  /** The settings that a topic must keep from `before`, if nobody has chosen the rule that gives it `after`. */
+  protectedSettings?(before: Topic, after: Topic): HeldSettings;
 }
 
 /** The origin of a held setting. */

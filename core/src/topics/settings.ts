@@ -12,7 +12,9 @@ import {
   type HeldSettings,
   type PolicyWithHolds,
   type TopicPolicy,
+  type TopicRule,
 } from './policy.ts';
+import { queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from './separate-queues.ts';
 import { DEFAULT_KEEP_LOCAL_MS, instancesOf } from './tiers.ts';
 
 export interface ResolvedSettings {
@@ -73,7 +75,7 @@ interface NamedInstance {
 }
 
 export function resolveSettings(name: string, overrides: TopicOverrides, policy: TopicPolicy): ResolvedSettings {
-  const rule = policy.rules.find((candidate) => globMatches(candidate.match, name));
+  const rule = ruleOf(name, overrides, policy.rules);
   const withHolds: PolicyWithHolds = policy;
   const held = withHolds.held?.get(name);
   const origins: Record<string, string> = {};
@@ -137,6 +139,25 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
   const limits = instancesOf(settings).flatMap((instance) => policy.batchBytesOf?.(instance) ?? []);
   const maxMessageBytes = Math.min(isLarge ? LARGE_MESSAGE_BYTES : DEFAULT_MESSAGE_BYTES, ...limits);
   return { settings: { ...settings, maxMessageBytes }, origins };
+}
+
+/**
+ * The first rule that matches the topic's name. The separate topic of a queue takes the first rule for the queue's name
+ * instead, unless that rule matches the topic too, or the topic's rule is written for separate topics.
+ */
+export function ruleOf(name: string, overrides: TopicOverrides, rules: readonly TopicRule[]): TopicRule | undefined {
+  const ofTopic = rules.find(({ match }) => globMatches(match, name));
+  const queue = queueOfSeparateTopic(name, overrides);
+  if (queue === undefined || ofTopic?.match.startsWith(SEPARATE_QUEUE_PREFIX)) return ofTopic;
+  const ofQueue = rules.find(({ match }) => globMatches(match, queue));
+  if (ofQueue === undefined || globMatches(ofQueue.match, name)) return ofTopic;
+  // `%t` in a subject stands for the name that the rule has matched
+  const resolved = { ...ofQueue.overrides };
+  for (const path of ['keySchema', 'valueSchema', 'table.schema']) {
+    const subject = valueAt(resolved, path);
+    if (typeof subject === 'string') setAt(resolved, path, subject.replaceAll('%t', queue));
+  }
+  return { ...ofQueue, overrides: resolved };
 }
 
 /** `archive.within` if it applies, with the default of `keepLocal` that keeps the disks small. */

@@ -15,7 +15,8 @@ import { resolveMirror } from '../mirror/settings.ts';
 import type { MirrorRow, Promoted } from '../mirror/state.ts';
 import { isInternal } from './internal.ts';
 import type { PolicyWithHolds, TopicPolicy } from './policy.ts';
-import { mergeOverrides, resolveSettings, valueAt } from './settings.ts';
+import { QUEUE_NAME_ANNOTATION, queueOfSeparateTopic } from './separate-queues.ts';
+import { globMatches, mergeOverrides, resolveSettings, valueAt } from './settings.ts';
 import { instancesOf } from './tiers.ts';
 
 export interface TopicRow {
@@ -55,6 +56,16 @@ export interface KnownTopic extends FollowedRow<TopicRow> {
 
 /** Resolves a row into the topic that brokers see, using the given policy. */
 export function topicOf(row: TopicRow, policy: PolicyWithHolds): Topic {
+  const { name, overrides } = row;
+  const topic = resolveRow(row, policy);
+  if (queueOfSeparateTopic(name) === undefined || overrides.annotations?.[QUEUE_NAME_ANNOTATION]) return topic;
+  // release 0.1.2 applied only the rules that match the topic's own name
+  const before = resolveRow(row, { ...policy, rules: policy.rules.filter(({ match }) => globMatches(match, name)) });
+  const held = [...(policy.protectedSettings?.(before, topic) ?? []), ...(policy.held?.get(name) ?? [])];
+  return resolveRow(row, { ...policy, held: new Map([[name, new Map(held)]]) });
+}
+
+function resolveRow(row: TopicRow, policy: PolicyWithHolds): Topic {
   const { id, name, shards, promoted } = row;
   const mirror = row.mirror && resolveMirror(row.mirror, resolveSettings(name, row.overrides, policy), policy);
   const overrides = mirror === undefined ? row.overrides : mergeOverrides(mirror.taken, row.overrides);

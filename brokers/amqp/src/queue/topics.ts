@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import type { DispatchedQueue } from '@robustmq/broker-common';
-import { intakeRefusal, MAX_SEPARATE_NAME_LENGTH, SEPARATE_QUEUE_PREFIX } from '@robustmq/broker-common/internal';
+import { intakeRefusal, MAX_SEPARATE_NAME_LENGTH } from '@robustmq/broker-common/internal';
 import {
   isStorageError,
   messageWithHint,
@@ -11,7 +11,13 @@ import {
   type Topic,
   type TopicOverrides,
 } from '@robustmq/core';
-import { holdOn, isShardLimitError, mirrorRefusal } from '@robustmq/core/internal';
+import {
+  holdOn,
+  isShardLimitError,
+  mirrorRefusal,
+  QUEUE_NAME_ANNOTATION,
+  SEPARATE_QUEUE_PREFIX,
+} from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { QueueIdentity } from '../model/stored-queue.ts';
@@ -146,7 +152,12 @@ function overridesOf(spec: QueueSpec): TopicOverrides {
     retention: retentionOf(rules),
     messageTtlMs: -1,
     ...(rules.segmentBytes < NEVER && { segment: { bytes: Math.max(rules.segmentBytes, MIN_SEGMENT_BYTES) } }),
-    annotations: { ...identity.topicAnnotations, [CREATED_FOR_ANNOTATION]: identity.id, ...claimOf(spec, true, true) },
+    annotations: {
+      ...identity.topicAnnotations,
+      ...(identity.separateTopic && { [QUEUE_NAME_ANNOTATION]: identity.name }),
+      [CREATED_FOR_ANNOTATION]: identity.id,
+      ...claimOf(spec, true, true),
+    },
   };
 }
 

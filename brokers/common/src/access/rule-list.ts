@@ -1,6 +1,6 @@
 import type { AccessRule, Resource } from '@robustmq/core';
+import { SEPARATE_QUEUE_PREFIX } from '@robustmq/core/internal';
 import { hasWildcard } from '../topics/mqtt-names.ts';
-import { SEPARATE_QUEUE_PREFIX } from '../topics/name-claims.ts';
 import { type HostMatcher, hostMatcher } from './host-pattern.ts';
 
 /** Up to this many rules are faster to scan than to look up. */

@@ -7,9 +7,9 @@ import {
   type Role,
   type RuleOperation,
 } from '@robustmq/core';
-import { ALL_INTERNAL_TOPICS, isHeldTopic } from '@robustmq/core/internal';
+import { ALL_INTERNAL_TOPICS, isHeldTopic, queueOfSeparateTopic } from '@robustmq/core/internal';
 import { filterCovers, filtersMeet, mayNameTopic, topicFilterProblem } from '../topics/mqtt-names.ts';
-import { MAX_SEPARATE_NAME_LENGTH, SEPARATE_QUEUE_PREFIX } from '../topics/name-claims.ts';
+import { MAX_SEPARATE_NAME_LENGTH } from '../topics/name-claims.ts';
 import { isHostPattern } from './host-pattern.ts';
 import { RuleList } from './rule-list.ts';
 
@@ -145,7 +145,7 @@ function isDenied(rule: Rule, principal: Principal, operation: Operation, resour
   if (resource.type !== 'mqtt-topic')
     return rule.resource === resource.type && matchesName(rule.name, nameOf(resource));
   if (rule.resource === 'mqtt-topic') {
-    const queue = queueOfTopic(resource.name);
+    const queue = queueOfSeparateTopic(resource.name);
     return (
       deniesFilter(rule.name, principal, resource.name) ||
       (queue !== undefined && deniesFilter(rule.name, principal, queue))
@@ -161,7 +161,7 @@ function isDenied(rule: Rule, principal: Principal, operation: Operation, resour
 
 /** A rule that denies a queue's name also denies the queue's separate topic. */
 function deniesTopic(denied: string, topic: string): boolean {
-  const queue = queueOfTopic(topic);
+  const queue = queueOfSeparateTopic(topic);
   return matchesName(denied, topic) || (queue !== undefined && deniesQueue(denied, queue));
 }
 
@@ -169,10 +169,6 @@ function deniesTopic(denied: string, topic: string): boolean {
 function deniesQueue(denied: string, queue: string): boolean {
   if (Math.min(denied.length, queue.length) <= MAX_SEPARATE_NAME_LENGTH) return matchesName(denied, queue);
   return denied.startsWith(queue.slice(0, MAX_SEPARATE_NAME_LENGTH));
-}
-
-function queueOfTopic(topic: string): string | undefined {
-  return topic.startsWith(SEPARATE_QUEUE_PREFIX) ? topic.slice(SEPARATE_QUEUE_PREFIX.length) : undefined;
 }
 
 function deniesFilter(denied: string, principal: Principal, filter: string): boolean {
@@ -218,8 +214,8 @@ function allowsName(rule: Rule, name: string): boolean {
 /** `pattern` is the name of an allow rule for topics. */
 export function allowsTopicName(pattern: string, name: string): boolean {
   // a pattern such as `a*` must not reach a queue through the prefix of its separate topic
-  const queue = queueOfTopic(name);
-  if (queue !== undefined && queueOfTopic(pattern) === undefined && !matchesUnlessExcluded(pattern, queue))
+  const queue = queueOfSeparateTopic(name);
+  if (queue !== undefined && queueOfSeparateTopic(pattern) === undefined && !matchesUnlessExcluded(pattern, queue))
     return false;
   return matchesUnlessExcluded(pattern, name);
 }

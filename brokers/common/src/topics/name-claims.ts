@@ -2,9 +2,7 @@
 import type { Authorizer, Principal, Resource, StorageAdapter, Topic, TopicOverrides } from '@robustmq/core';
 import { servicesOf, wouldAllow } from '@robustmq/core/internal';
 
-/** Begins the topic of an AMQP queue whose declarer had no rights to the topic with the queue's own name. */
-export const SEPARATE_QUEUE_PREFIX = 'amqp-.';
-/** In the name of such a topic, a hash replaces the rest of a longer queue name. */
+/** In the name of an AMQP queue's separate topic, a hash replaces the rest of a longer queue name. */
 export const MAX_SEPARATE_NAME_LENGTH = 216;
 
 const LEAVES_NAME_ANNOTATION = 'mqtt.leaves-name';

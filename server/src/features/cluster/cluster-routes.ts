@@ -260,6 +260,7 @@ function clusterRoutes(app: FastifyInstance, context: AdminContext): void {
         return { shared: { rules, defaults, autoCreate }, own: { rules, defaults, autoCreate }, areSame: true };
       }
       await storage.sharePolicy(operator().rules().own, { protectData: acceptDataLoss !== true });
+      if (acceptDataLoss === true) await storage.acceptHeldRules();
       return operator().rules();
     },
   );

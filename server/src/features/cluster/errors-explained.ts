@@ -99,7 +99,7 @@ export const ERRORS: Explanations = {
   },
   RULES_HELD: {
     means:
-      'A single node started with rules or defaults that would put existing topics on a less durable engine, or delete their records because the rule that kept them no longer applies. These topics keep the settings concerned; the rest of the new rules is in effect.',
+      'A single node started with rules or defaults that would put existing topics on a less durable engine, or delete their records because the rule that kept them no longer applies. Or the rule for the name of an AMQP queue would do so to the topic `amqp-.NAME` that release 0.1.2 created for it. These topics keep the settings concerned; the rest of the new rules is in effect.',
     todo: 'Correct the rules and send SIGHUP, or change the named topics with `robust-server topic alter`. `robust-server cluster rules --apply --accept-data-loss` applies the rules as they are, also on a single node.',
   },
   RULES_DIFFER: {
