@@ -20,8 +20,8 @@ interface Reading {
   pending?: Promise<unknown> | undefined;
 }
 
-/** Threads belong to the process, which may run several nodes. */
-const workers = new Map<Worker, Reading>();
+/** Threads belong to the process, which may run several nodes. They have names from Node 22.20. */
+const workers = new Map<Worker & { readonly threadName?: string | null }, Reading>();
 
 /** Includes the threads that start from now on, also those of plug-ins. */
 export function watchThreads(): void {

@@ -39,7 +39,7 @@ async function answer(request: Request): Promise<void> {
 
 function send(reply: Reply): void {
   // if the channel is broken, `disconnect` follows
-  process.send?.(JSON.stringify(reply), () => {});
+  process.send?.(JSON.stringify(reply), undefined, undefined, () => {});
 }
 
 /** Replacing the process ends the node's threads, which could otherwise recreate the removed directory. */

@@ -23,7 +23,8 @@ export function endpointOf(
   if (advertised !== undefined) return addressOf(advertised);
   const port = socket.localPort ?? 0;
   // the certificate is for this name, not for an address
-  if (socket instanceof TLSSocket && socket.servername) return { host: socket.servername, port };
+  const name = socket instanceof TLSSocket && 'servername' in socket && socket.servername;
+  if (name) return { host: String(name), port };
   const local = socket.localAddress ?? host;
   return { host: isWildcardHost(host) ? local.replace(/^::ffff:/, '') : host, port };
 }
