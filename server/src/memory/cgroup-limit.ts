@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 
 /**
  * The lowest memory limit of the process's cgroup and its ancestors, or Infinity. `process.constrainedMemory()` misses
- * the limit of an ECS task or a systemd slice, and takes a reservation in cgroup v1 for a limit.
+ * the limit of a systemd slice or, in cgroup v1, of an ECS task, and takes a reservation in cgroup v1 for a limit.
  */
 export function cgroupLimitBytes(read: (path: string) => string = readOrEmpty): number {
   const groups = read('/proc/self/cgroup');
