@@ -3,7 +3,7 @@ name: Audit
 # Separate from CI, because a new advisory should not fail an unrelated change.
 on:
   pull_request:
-    paths: [package-lock.json]
+    paths: [package-lock.json, tools/release/**]
   schedule:
     - cron: "43 4 * * 1"
   workflow_dispatch:
@@ -21,3 +21,11 @@ jobs:
         with:
           node-version: 24
       - run: npm audit --omit=dev --audit-level=high
+      # Users get neither our lock file nor our overrides, so audit what they would install today.
+      - run: npm ci --no-audit && npm run pack
+      - name: Audit an install of the packed packages
+        run: |
+          mkdir "$RUNNER_TEMP/user" && cd "$RUNNER_TEMP/user"
+          echo '{ "private": true }' >package.json
+          npm install --package-lock-only --no-audit "$GITHUB_WORKSPACE"/packed/*.tgz
+          npm audit --audit-level=high

@@ -28,8 +28,11 @@ export function dependencyTable(): string {
   return ['ecosystem\tname\tversion\tlicense\n', ...[...rows].toSorted()].join('');
 }
 
-/** Starts at the workspaces, because the root's manifest need not name what its tarball bundles. */
-export function* lockedLibraries(): Generator<Library> {
+/**
+ * Starts at the workspaces, because the root's manifest need not name what its tarball bundles.
+ * @param except a library to leave out, with those that only it needs
+ */
+export function* lockedLibraries(except?: string): Generator<Library> {
   const lock: Lock = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8')).packages;
   const folders = new Set(publishedPackages().map(({ folder }) => folder));
   // the loop also visits the folders that it adds
@@ -37,6 +40,7 @@ export function* lockedLibraries(): Generator<Library> {
     const { dependencies, optionalDependencies = {}, peerDependencies = {}, peerDependenciesMeta } = lock[folder];
     const peers = Object.keys(peerDependencies).filter((name) => !peerDependenciesMeta?.[name]?.optional);
     for (const name of [...Object.keys({ ...dependencies, ...optionalDependencies }), ...peers]) {
+      if (name === except) continue;
       const found = locate(lock, folder, name);
       if (found === undefined && !(name in optionalDependencies))
         throw new Error(`${folder} needs ${name}, which package-lock.json lacks. Run npm install.`);

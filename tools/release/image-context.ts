@@ -5,6 +5,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { lockedLibraries } from './dependencies.ts';
 import { publishedPackages } from './published.ts';
+import { VENDORED } from './vendor-minio.ts';
 
 const context = process.argv[2];
 const app = join(context, 'app');
@@ -17,10 +18,9 @@ for (const { manifest } of packages) {
   execFileSync('tar', ['-xzf', tarball, '-C', place, '--strip-components=1']);
 }
 // native code for other platforms is not installed
-for (const { folder, version } of lockedLibraries()) if (existsSync(folder)) copyLibrary(folder, version);
+for (const { folder, version } of lockedLibraries(VENDORED)) if (existsSync(folder)) copyLibrary(folder, version);
 const dependencies = Object.fromEntries(packages.map(({ manifest }) => [manifest.name, manifest.version]));
-const { overrides } = JSON.parse(readFileSync('package.json', 'utf8'));
-writeFileSync(join(app, 'package.json'), JSON.stringify({ private: true, dependencies, overrides }));
+writeFileSync(join(app, 'package.json'), JSON.stringify({ private: true, dependencies }));
 // links the commands
 execFileSync('npm', ['rebuild', '--ignore-scripts'], { cwd: app });
 // fails if a library is missing

@@ -19,6 +19,7 @@ import { COMMIT } from '../../server/src/commit.ts';
 import { COMMONJS_TESTING, writeCommonJsTesting } from './commonjs.ts';
 import { publishedPackages } from './published.ts';
 import { typesOfExports } from './types-versions.ts';
+import { vendorMinio } from './vendor-minio.ts';
 
 const root = JSON.parse(readFileSync('package.json', 'utf8'));
 const { GITHUB_SERVER_URL: host, GITHUB_REPOSITORY: project } = process.env;
@@ -35,6 +36,7 @@ async function packAll(out) {
     try {
       stagePackage(folder, manifest, stage);
       if (folder === 'server') await writeCommonJsTesting(stage);
+      if (folder === 'engines/s3') await vendorMinio(stage);
       execFileSync('npm', ['pack', '--silent', '--pack-destination', out], { cwd: stage, stdio: 'inherit' });
     } finally {
       rmSync(stage, { recursive: true });

@@ -1,11 +1,12 @@
 // Tests the packed packages as outside users would: `node tools/release/try-packed.ts DIRECTORY_OF_TARBALLS [--short]
-// [MAJOR...]`. For each Node version, it installs the tarballs with npm into an empty folder outside the workspace, and
+// [VERSION...]`. For each Node version, it installs the tarballs with npm into an empty folder outside the workspace, and
 // runs the JavaScript and TypeScript programs of test/packed/user there.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { type S3Server, startMinio } from '../../test/support/servers/s3-server.ts';
 import { npmInstall } from './npm-install.ts';
 import { tryAsAuthor } from './try-author.ts';
 
@@ -17,16 +18,19 @@ interface Step {
 const ROOT = join(import.meta.dirname, '../..');
 // `--short` tests only the oldest supported Node version
 const { values, positionals } = parseArgs({ options: { short: { type: 'boolean' } }, allowPositionals: true });
-const [directory = 'packed', ...majors] = positionals;
+const [directory = 'packed', ...versions] = positionals;
 const isShort = values.short === true;
 const newest = isShort ? [] : ['24'];
 const tarballs = resolve(directory);
 const files = readdirSync(tarballs).filter((name) => name.endsWith('.tgz'));
 if (files.length === 0) throw new Error(`no tarballs in ${tarballs}: run npm run pack first`);
 // our own manifest
-const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as {
+const { devDependencies, overrides } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as {
   readonly devDependencies: Readonly<Record<string, string>>;
+  readonly overrides: Readonly<Record<string, string>>;
 };
+const { engines } = JSON.parse(readFileSync(join(ROOT, 'core/package.json'), 'utf8'));
+const OLDEST_NODE = `${engines.node.slice('>='.length)}.0`;
 
 /** The strict compiler settings of a careful user. */
 const TSCONFIG = {
@@ -46,47 +50,61 @@ const TSCONFIG = {
 };
 
 let failures = 0;
-const nodeMajors = majors.length > 0 ? majors : ['22', ...newest];
-for (const major of nodeMajors) failures += tryOn(major);
+const nodeVersions = versions.length > 0 ? versions : [OLDEST_NODE, ...newest];
+const minio = await startMinio();
+try {
+  for (const version of nodeVersions) failures += tryOn(version, await newBucket(minio, `node-${version}`));
+} finally {
+  await minio.stop();
+}
 process.exitCode = failures === 0 ? 0 : 1;
 
-function tryOn(major: string): number {
-  const home = mkdtempSync(join(tmpdir(), `robust-packed-${major}-`));
+/** @returns the settings of an S3 engine */
+async function newBucket(server: S3Server, name: string): Promise<object> {
+  const bucket = name.replaceAll('.', '-');
+  await server.createBucket(bucket);
+  const { endpoint, region, accessKeyId, secretAccessKey } = server;
+  return { bucket, endpoint, region, accessKeyId, secretAccessKey };
+}
+
+function tryOn(version: string, bucket: object): number {
+  const home = mkdtempSync(join(tmpdir(), `robust-packed-${version}-`));
   try {
     const user = join(home, 'user');
-    const env = { ...process.env, PATH: `${dirname(nodeOf(major, home))}${delimiter}${process.env.PATH}` };
+    const PATH = `${dirname(nodeOf(version, home))}${delimiter}${process.env.PATH}`;
+    const env = { ...process.env, PATH, ROBUST_TEST_BUCKET: JSON.stringify(bucket) };
     const began = performance.now();
-    install(user, env);
+    install(user, env, version);
     const results = [
       ...steps(user).map((step) => succeeds(step, user, env)),
       // run only once, because it takes as long as everything else
-      ...(major === nodeMajors.at(-1) ? tryAsAuthor({ folder: join(home, 'author'), tarballs, env, isShort }) : []),
+      ...(version === nodeVersions.at(-1) ? tryAsAuthor({ folder: join(home, 'author'), tarballs, env, isShort }) : []),
     ];
     const failed = results.filter((result) => !result).length;
     const seconds = Math.round((performance.now() - began) / 1000);
-    console.log(`packed on Node ${major}: passed ${results.length - failed}, ${seconds} s, failed ${failed}`);
+    console.log(`packed on Node ${version}: passed ${results.length - failed}, ${seconds} s, failed ${failed}`);
     return failed;
   } finally {
     rmSync(home, { recursive: true, maxRetries: 3 });
   }
 }
 
-/** Returns the running Node if it has this major version. Otherwise installs that version from npm. */
-function nodeOf(major: string, home: string): string {
-  if (process.versions.node.startsWith(`${major}.`)) return process.execPath;
+/** Returns the running Node if it has this version. Otherwise installs that version from npm. */
+function nodeOf(version: string, home: string): string {
+  if (`${process.versions.node}.`.startsWith(`${version}.`)) return process.execPath;
   const folder = join(home, 'node');
   mkdirSync(folder);
   writeFileSync(join(folder, 'package.json'), '{ "private": true }');
-  npmInstall(folder, process.env, [`node@${major}`]);
+  npmInstall(folder, process.env, [`node@${version}`]);
   return join(folder, 'node_modules/node/bin/node');
 }
 
-function install(user: string, env: NodeJS.ProcessEnv): void {
+function install(user: string, env: NodeJS.ProcessEnv, nodeVersion: string): void {
   cpSync(join(ROOT, 'test/packed/user'), user, { recursive: true });
   writeFileSync(join(user, 'package.json'), '{ "private": true, "type": "module" }');
   writeFileSync(join(user, 'entries.ts'), everyEntry());
   writeFileSync(join(user, 'tsconfig.json'), JSON.stringify(TSCONFIG, undefined, 2));
-  const tools = ['typescript', '@types/node'].map((name) => `${name}@${devDependencies[name]}`);
+  const tools = [`typescript@${devDependencies.typescript}`, `@types/node@${Number.parseInt(nodeVersion, 10)}`];
   console.log(`\ninstalling ${files.length} packages into an empty folder`);
   npmInstall(user, env, [...files.map((name) => join(tarballs, name)), ...tools, 'typescript-5@npm:typescript@5.9']);
   mkdirSync(join(user, 'node_modules/robust-engine-third'));
@@ -133,6 +151,11 @@ function steps(user: string): readonly Step[] {
         ['cp', 'dist/engine.js', third],
         ['node', 'server.mjs'],
       ],
+    },
+    { promise: 'a snapshot is taken and restored, and a copy takes over', commands: [['node', 'recovery.mjs']] },
+    {
+      promise: 'no library that the repository overrides is installed',
+      commands: [['node', 'overrides.mjs', ...Object.keys(overrides)]],
     },
   ];
 }

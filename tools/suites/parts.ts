@@ -105,7 +105,14 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   upgrade: {
     what: 'a rolling upgrade under load loses nothing, nor does a rollback',
-    needs: ['commands kcat', 'release 015ad3f6', 'release a633bc55', 'release c070b21f', 'kafka-python'],
+    needs: [
+      'commands kcat',
+      'release 015ad3f6',
+      'release a633bc55',
+      'release c070b21f',
+      'release 6e520497',
+      'kafka-python',
+    ],
     inputs: [
       ...PRODUCT,
       'test/upgrade',
@@ -430,7 +437,8 @@ export const SUITES: Readonly<Record<string, Part>> = {
     run: 'vitest run --project installs',
   },
   packed: {
-    what: 'the separately packed packages on Node 22 and 24',
+    what: 'the separately packed packages on Node 22.18 and 24, also with a restore and a takeover',
+    needs: ['s3-servers minio'],
     inputs: [...PRODUCT, 'docs'],
     run: 'npm run pack && node tools/release/publish-checks.ts packed && node tools/release/try-packed.ts packed',
   },
