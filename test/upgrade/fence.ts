@@ -15,7 +15,7 @@ import { until } from '../support/wait.ts';
 import { requireRelease } from './release.ts';
 
 const [OLDER, LAST] = [requireRelease('015ad3f6'), requireRelease('a633bc55')];
-const RELEASED = { a633bc55: LAST, '0.1.1': requireRelease('c070b21f') };
+const RELEASED = { a633bc55: LAST, '0.1.1': requireRelease('c070b21f'), '0.1.2': requireRelease('6e520497') };
 const ENGINES = FEATURE_SETS.filter((set) => set.startsWith('engines.'));
 const folder = await mkdtemp(join(tmpdir(), 'robust-fence-'));
 const servers: ServerProcess[] = [];

@@ -19,15 +19,16 @@ import { type Feature, LOADED_TOPIC, readShard, SHARDS, type Stage } from './fea
 import { Policies } from './features/policies.ts';
 import { Table } from './features/table.ts';
 import { Tiers } from './features/tiers.ts';
-import { RELEASE, requireRelease } from './release.ts';
+import { LATEST, RELEASE, requireRelease, VERSIONS } from './release.ts';
 import { restartWith } from './restart.ts';
 
-const FROM = process.env.ROBUST_TEST_RELEASE ?? 'c070b21f';
+const FROM = process.env.ROBUST_TEST_RELEASE ?? LATEST;
 const IS_NUMBERED = FROM !== 'a633bc55';
+const HAS_STANDARD_MANIFESTS = !['a633bc55', 'c070b21f'].includes(FROM);
 /** The first start of each version compiles its sources, while the other nodes and the load keep the machine busy. */
 const START_TIMEOUT_MS = 180_000;
 const BUILDS = {
-  old: { bin: requireRelease(FROM), version: IS_NUMBERED ? '0.1.1' : '0.1.0', commit: undefined },
+  old: { bin: requireRelease(FROM), version: VERSIONS[FROM], commit: undefined },
   new: { bin: BIN, version: VERSION, commit: COMMIT },
 };
 
@@ -61,8 +62,11 @@ try {
   for (const id of [2, 1]) await replace(id, 'old');
   for (const id of [2, 3, 1]) await replace(id, 'new');
   await table.repaired(nodes);
-  await assert.rejects(checkRollback(), { code: 1, stdout: /standard/ });
-  console.log(`  the table is repaired, and rollback check refuses ${FROM}`);
+  if (HAS_STANDARD_MANIFESTS) await checkRollback();
+  else await assert.rejects(checkRollback(), { code: 1, stdout: /standard/ });
+  console.log(
+    `  the table has standard manifests, and rollback check ${HAS_STANDARD_MANIFESTS ? 'allows' : 'refuses'} ${FROM}`,
+  );
 
   await cluster.finish();
   console.log(`  all ${cluster.history.counts.acknowledged} acknowledged records are there`);
