@@ -75,6 +75,7 @@ export { deadLetterAuthorAnnotation, hasDeadLetterAuthor } from './queue/dead-le
 export { firstRecords, mergeByAge, peekShards } from './queue/peek.ts';
 export { type QueueContents, QueueLookup } from './queue/queue-lookup.ts';
 export { largeQueuesOf, linkedOffsetsOf, queuesReading, retentionWarningsOf, unknownQueue } from './queue/queues.ts';
+export { readRecord as readQueueRecord } from './queue/records.ts';
 export { retentionWarning } from './queue/retention-warning.ts';
 export { checkQueueChanges } from './queue/settings.ts';
 export { newQueueCounters, type QueueCounters } from './queue/totals.ts';

@@ -268,7 +268,7 @@ export class MqttBroker implements Broker {
     const { config, storage, clock, logger, metrics } = ctx;
     const mapping = new TopicMapping(config.mappings, config.catchAll);
     reserveTopics(ctx.storage, [mapping.catchAll, ...mapping.rules.map(({ topic }) => topic)]);
-    servicesOf(storage).set(CatchAllNames, catchAllNames(ctx, mapping.catchAll));
+    servicesOf(storage).set(CatchAllNames, catchAllNames(ctx, mapping));
     const cluster = ctx.nodes && { nodes: ctx.nodes, broker: ctx.instance };
     const expired = (): void => void broker.#feed.expired.value++;
     const retained = new Retained({ storage, mapping, clock, logger, metrics, cluster, expired });

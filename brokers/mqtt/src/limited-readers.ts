@@ -1,4 +1,4 @@
-import { Access, DEFAULT_TENANT, filterMatches } from '@robustmq/broker-common';
+import { Access, DEFAULT_TENANT, filterMatches, type TopicMapping } from '@robustmq/broker-common';
 import { AmqpPermissions, allowsTopicName, CatchAllNames, swapSeparators } from '@robustmq/broker-common/internal';
 import type { AccessRule, BrokerContext } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
@@ -6,9 +6,11 @@ import type { MqttSettings } from './settings.ts';
 
 type Context = BrokerContext<MqttSettings>;
 
-export function catchAllNames(ctx: Context, topic: string): CatchAllNames {
+export function catchAllNames(ctx: Context, mapping: TopicMapping): CatchAllNames {
+  const topic = mapping.catchAll;
   return new CatchAllNames({
     topic,
+    mayHold: (one, filter) => mapping.mayHold(one, filter),
     hasLimitedReader: (name) => hasLimitedBridge(ctx, name) || hasLimitedUser(ctx, name, () => true),
     hasExcludedReader: (name) => name !== topic && hasLimitedUser(ctx, name, (user) => isExcluded(ctx, user, name)),
   });

@@ -285,11 +285,11 @@ export class Mirrors {
   }
 
   /** Step 3: makes the topic writable. @returns false, without a change, until all shards have finished step 2 */
-  async finishPromotion(topic: Topic): Promise<boolean> {
+  async finishPromotion(topic: Topic, queueStarts?: readonly number[]): Promise<boolean> {
     const heads = (await this.headsOf(topic)).filter(({ isPromoted }) => isPromoted);
     const at = Math.floor(this.#environment.clock.wall());
     const changed = await this.#changes.changeMirror(topic, (row, _, mirror) =>
-      heads.length < row.shards ? row : promotedRow(row, mirror, topic.settings, heads, at),
+      heads.length < row.shards ? row : promotedRow(row, mirror, topic.settings, heads, at, queueStarts),
     );
     await this.#environment.waitUntilListed(changed);
     return changed.mirror === undefined;

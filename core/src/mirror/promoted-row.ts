@@ -16,12 +16,13 @@ export function promotedRow(
   settings: TopicSettings,
   heads: readonly MirrorHead[],
   at: number,
+  queueStarts: readonly number[] = [],
 ): TopicRow {
   const { source, clusterId, topicId, taken, details } = mirror;
   const hold = getTopicHold(taken);
   // the source's queue may have advanced past the copied records
   const from = heads.map(({ end = 0, sourceStart = 0 }, shard) =>
-    Math.min(end, Math.max(sourceStart, hold?.from?.[shard] ?? 0)),
+    Math.min(end, Math.max(sourceStart, hold?.from?.[shard] ?? 0, queueStarts[shard] ?? 0)),
   );
   const { bytes } = settings.retention;
   const excess = mirror.settings.segment?.bytes ?? SOURCE_SEGMENT_BYTES;

@@ -25,7 +25,9 @@ const STATES: readonly State[] = [
 ];
 
 export const ALL_UNCOPIED_STATE: readonly string[] = STATES.map(({ what }) => what);
-export const UNCOPIED_DATA: readonly string[] = STATES.flatMap(({ what, isData }) => (isData ? what : []));
+export const UNCOPIED_DATA: readonly { readonly what: string; readonly topic: string }[] = STATES.flatMap(
+  ({ what, topic, isData }) => (isData && topic ? { what, topic } : []),
+);
 
 /** The part of {@link ALL_UNCOPIED_STATE} that this cluster uses. @throws META_UNAVAILABLE */
 export async function uncopiedState(meta: Meta, isWritten: (topic: string) => Promise<boolean>): Promise<string[]> {

@@ -80,7 +80,7 @@ test('a planned switch is refused for share groups and delayed messages, until t
   expect(await standby.run('mirror verify')).toContain('delayed messages');
   await expect(standby.run('mirror promote orders')).rejects.toThrow('share group workers');
   await standby.restart(following(primary, 'groups=["*", "!workers"]'));
-  await expect(standby.run('mirror promote --source old')).rejects.toThrow('has used delayed messages,');
+  await expect(standby.run('mirror promote --source old')).rejects.toThrow('orders: the source has delayed messages');
   await standby.run('mirror promote orders');
 });
 

@@ -17,13 +17,16 @@ export class CatchAllNames {
   readonly hasLimitedReader: (name: string) => boolean;
   /** Whether such a user lacks a rule that allows or denies the topic. */
   readonly hasExcludedReader: (name: string) => boolean;
+  /** Whether a subscription with this filter reads from the topic. */
+  readonly mayHold: (topic: Pick<Topic, 'name' | 'internal'>, filter: string) => boolean;
   /** The topics that this node's MQTT clients have published to by name, instead of to the catch-all topic. */
   readonly taken: WeakSet<Topic> = new WeakSet();
 
-  constructor({ topic, hasLimitedReader, hasExcludedReader }: Omit<CatchAllNames, 'taken'>) {
+  constructor({ topic, hasLimitedReader, hasExcludedReader, mayHold }: Omit<CatchAllNames, 'taken'>) {
     this.topic = topic;
     this.hasLimitedReader = hasLimitedReader;
     this.hasExcludedReader = hasExcludedReader;
+    this.mayHold = mayHold;
   }
 }
 

@@ -7,7 +7,7 @@ import { groupConfigs } from '../share/group-configs.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { brokerConfigs } from './broker-configs.ts';
 import { RESOURCE_TYPES, resourceFor } from './config-resource.ts';
-import { standbyConfigs, UNCOPIED_STATE, uncopiedStateConfigs } from './standby-configs.ts';
+import { STATE_PREFIX, standbyConfigs, UNCOPIED_STATE, uncopiedStateConfigs } from './standby-configs.ts';
 import { type ShownConfig, SOURCES, shownConfigs } from './topic-configs.ts';
 
 type Request = RequestOf<typeof describeConfigsSchema>;
@@ -59,6 +59,13 @@ async function configsOf(
   }
   if (resource.resourceType === RESOURCE_TYPES.broker && resource.resourceName === UNCOPIED_STATE) {
     const configs = await uncopiedStateConfigs(context);
+    return isFailure(configs) ? configs : () => configs;
+  }
+  if (resource.resourceType === RESOURCE_TYPES.broker && resource.resourceName.startsWith(STATE_PREFIX)) {
+    // imported lazily, since only a promotion needs it
+    const { topicStateConfigs } = await import('./topic-state-configs.ts');
+    const internalTopic = resource.resourceName.slice(STATE_PREFIX.length);
+    const configs = await topicStateConfigs(internalTopic, resource.configurationKeys ?? [], context);
     return isFailure(configs) ? configs : () => configs;
   }
   const found = resourceFor(context, 'describe-configs', resource);

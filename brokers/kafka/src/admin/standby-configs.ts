@@ -13,6 +13,8 @@ export const RULE_PREFIX = 'robustmq.overridden-rule.';
 export const ANNOTATION_PREFIX = 'robustmq.annotation.';
 /** The name of a broker resource. Each of its configs names state that no mirror copies. */
 export const UNCOPIED_STATE = 'robustmq.uncopied-state';
+/** Followed by an internal topic, the name of a broker resource. Its configs are the topics that it has state for. */
+export const STATE_PREFIX = 'robustmq.state-in.';
 
 /** The settings that a standby takes over. `maxMessageBytes` is always told, so it shows that a source tells them. */
 export const STANDBY_SETTINGS: ReadonlyMap<string, 'string' | 'number'> = new Map([
@@ -64,7 +66,7 @@ export async function uncopiedStateConfigs(context: RequestContext): Promise<Sho
   }
 }
 
-function isTrustedMirror({ clientId, services, principal }: RequestContext): boolean {
+export function isTrustedMirror({ clientId, services, principal }: RequestContext): boolean {
   return clientId === MIRROR_CLIENT_ID && wouldAllow(services.authorizer, principal, 'describe', { type: 'cluster' });
 }
 
@@ -78,7 +80,7 @@ function annotationsOf(topic: Topic): Readonly<Record<string, string | null>> {
 }
 
 /** Shown as a default, so mirrors of older releases ignore it. */
-function config(name: string, value: string): ShownConfig {
+export function config(name: string, value: string): ShownConfig {
   return {
     name,
     value,

@@ -1,4 +1,4 @@
-import { ALL_UNCOPIED_STATE, type SourceConfig, UNCOPIED_DATA } from '@robustmq/core/internal';
+import { ALL_UNCOPIED_STATE, type SourceConfig } from '@robustmq/core/internal';
 import { RESOURCE_TYPES } from '../admin/config-resource.ts';
 import { UNCOPIED_STATE } from '../admin/standby-configs.ts';
 import { ERRORS } from '../error-codes.ts';
@@ -31,25 +31,25 @@ export class NotCopied {
     return lacking(kind === 'kafka' ? OF_KAFKA : ALL_UNCOPIED_STATE).map((what) => `any ${what}`);
   }
 
-  /** @param isLeftBehind the whole source is promoted, so it may be switched off next */
-  async compare(view: SourceView, isLeftBehind: boolean): Promise<Finding[]> {
-    await this.round(view);
+  async compare(view: SourceView): Promise<Finding[]> {
+    // an earlier answer may lack state that was added since
+    this.#told = await this.#ask(view);
     const all = this.list();
-    const data = isLeftBehind ? all.filter((what) => UNCOPIED_DATA.includes(what.replace(/^any /, ''))) : [];
-    const findings: Finding[] =
-      all.length > 0 ? [{ check: 'state', kind: 'note', message: `not copied: ${all.join('; ')}` }] : [];
-    const message = `the source ${this.#told ? 'has used' : 'does not tell whether it has'} ${data.join(', ')}, which are not copied. If you no longer need them, name the topics instead of the source`;
-    return data.length > 0 ? [...findings, { check: 'state', kind: 'unknown', message }] : findings;
+    return all.length > 0 ? [{ check: 'state', kind: 'note', message: `not copied: ${all.join('; ')}` }] : [];
   }
 
   /** Keeps the last answer while the source gives none. */
-  async round({ brokers }: SourceView): Promise<void> {
-    if (this.#kind() !== 'robustmq') return;
+  async round(view: SourceView): Promise<void> {
+    this.#told = (await this.#ask(view)) ?? this.#told;
+  }
+
+  async #ask({ brokers }: SourceView): Promise<readonly string[] | undefined> {
+    if (this.#kind() !== 'robustmq') return undefined;
     const broker = brokers[Math.floor(this.#context.random.next() * brokers.length)] ?? -1;
     const resources = [{ resourceType: RESOURCE_TYPES.broker, resourceName: UNCOPIED_STATE, configurationKeys: null }];
     const answer = await this.#client.request(broker, 'DescribeConfigs', { resources }).catch(() => undefined);
     const [result] = answer?.results ?? [];
-    if (result?.errorCode === ERRORS.NONE) this.#told = result.configs.map(({ name }) => name);
+    return result?.errorCode === ERRORS.NONE ? result.configs.map(({ name }) => name) : undefined;
   }
 
   #kind(): 'kafka' | 'robustmq' | undefined {

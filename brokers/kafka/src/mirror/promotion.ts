@@ -123,8 +123,10 @@ export class Promotion {
       await Promise.all(compared.map((one) => one.compareClosed())),
       'copying has ended, but the topics take no writes yet. ',
     );
+    const queueStarts = new Map(compared.flatMap((one) => [...one.queueStarts]));
     for (const topic of topics()) {
-      if (!(await mirrors.finishPromotion(topic))) throw new Error(`${topic.name} has new partitions`);
+      if (!(await mirrors.finishPromotion(topic, queueStarts.get(topic.id))))
+        throw new Error(`${topic.name} has new partitions`);
       logger.info({ topic: topic.name, isForced: force }, 'promoted a mirror');
     }
     const givenUp = [...before, ...after];

@@ -8,7 +8,10 @@ export type TopicConfigs = readonly { readonly name: string; readonly value: str
 export const TTL_CONFIG = 'robustmq.message.ttl.ms';
 /** An older release does not tell which topics are queues, but it creates each with its own -1 for these. */
 const QUEUE_CONFIGS = ['retention.ms', 'retention.bytes', TTL_CONFIG];
-const ASSUMED_QUEUE = { 'robust.hold': JSON.stringify({ id: 'source', name: "the source's queue", isRestored: true }) };
+export const ASSUMED_QUEUE_ID = 'source';
+const ASSUMED_QUEUE = {
+  'robust.hold': JSON.stringify({ id: ASSUMED_QUEUE_ID, name: "the source's queue", isRestored: true }),
+};
 
 export function kindOf(configs: TopicConfigs): Omit<SourceDetails, 'settings'> {
   const has = (wanted: string): boolean => configs.some(({ name }) => name === wanted);

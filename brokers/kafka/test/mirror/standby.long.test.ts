@@ -98,7 +98,9 @@ test('a source that does not tell its settings is named, and its queues are infe
   await expect.poll(() => holdOn(target.storage.topic('t'))?.isRestored).toBe(true);
   await mirror.reaches('t', { settingsNotTaken: [{ name: expect.stringContaining('deadLetterTopic') }] });
   expect((await mirror.status()).sources[0].notCopied).toContain('any users');
-  await expect(mirror.control.promote({ source: 'old' })).rejects.toThrow('does not tell whether');
+  // it only looks like a queue's topic: the source has no progress for it, so only the groups are in doubt
+  await source.write('t', ['a']);
+  await expect(mirror.control.promote({ source: 'old' })).rejects.toThrow(/^(the source may hide groups[^;]*(; |$))+$/);
 });
 
 test.each([

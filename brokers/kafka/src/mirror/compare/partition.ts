@@ -84,18 +84,10 @@ export class Partition {
   get #logs(): ComparedLogs {
     const { clock, signal } = this.#context;
     const { client, config } = this.#source;
-    const source: ComparedLog = {
-      isCompacted: isCompactedAtSource(this.topic),
-      lastStable: () => this.#atSource('stable'),
-      read: async (from, isCommitted) => {
-        const read = await readSource({ client, signal, isCommitted }, this.route, from);
-        return { ...read, hidden: hiddenBatches(read) };
-      },
-    };
     const expiry = { messageTtlMs: ttlAtSource(this.topic) };
     return {
       isExpired: (entry) => expiresAt(entry, expiry) <= clock.wall(),
-      source,
+      source: sourceLogOf({ client, signal }, this.route, isCompactedAtSource(this.topic)),
       copy: logOf(this.#shard, { clock, signal, timeoutMs: config.timeoutMs }),
     };
   }
@@ -111,6 +103,21 @@ export function isCompactedAtSource({ mirror, settings }: Topic): boolean {
 
 export function ttlAtSource({ mirror }: Topic): number {
   return mirror?.details?.settings.messageTtlMs ?? -1;
+}
+
+export function sourceLogOf(
+  { client, signal }: { readonly client: Source['client']; readonly signal: AbortSignal },
+  route: Route,
+  isCompacted: boolean,
+): ComparedLog {
+  return {
+    isCompacted,
+    lastStable: () => offsetAtSource(client, route, 'stable'),
+    async read(from, isCommitted) {
+      const read = await readSource({ client, signal, isCommitted }, route, from);
+      return { ...read, hidden: hiddenBatches(read) };
+    },
+  };
 }
 
 export function logOf(

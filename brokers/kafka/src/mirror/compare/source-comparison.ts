@@ -1,5 +1,5 @@
 import type { Topic } from '@robustmq/core';
-import { errorMessage, holdOn } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal';
 import { inTime, type MirrorContext, stillMirrored } from '../context.ts';
 import { reasonOf } from '../errors.ts';
 import type { Check, Finding } from '../findings.ts';
@@ -7,6 +7,7 @@ import type { Reports } from '../reports.ts';
 import type { Source } from '../source.ts';
 import type { Selection, VerifiedShard } from '../status.ts';
 import { doubtAbout } from './doubt.ts';
+import { dataLeftBehind, unfinishedQueues } from './left-behind.ts';
 import { recentProducers, recentWrites } from './producers.ts';
 import { RecordChecks } from './record-checks.ts';
 import { checkPatterns, compareSettings, compareTopic, topicsOfSource } from './topics.ts';
@@ -25,6 +26,8 @@ export class SourceComparison {
   /** Those of them that are mirrors of this source. */
   mirrors: readonly Topic[] = [];
   shards: ReadonlyMap<string, readonly VerifiedShard[]> = new Map();
+  /** By topic id, the offsets at which the source's empty queues continue. */
+  readonly queueStarts: Map<string, readonly number[]> = new Map();
   readonly #context: MirrorContext;
   readonly #source: Source | undefined;
   readonly #reports: Reports;
@@ -80,7 +83,7 @@ export class SourceComparison {
     if (purpose !== 'keys')
       await this.#check('positions', () => source.comparePositions(topics, { requireStable: isFinal }));
     if (isFinal) await this.#check('clients', () => source.activeConsumers(topics));
-    if (purpose !== 'keys') await this.#listUncopied(source);
+    if (purpose !== 'keys') await this.#listUncopied(source, topics, signal);
     if (purpose === 'dry run') await this.#listProducers(source, records);
     if (isFinal) await this.#check('topics', () => this.#changedTopics(source, topics));
     await records.compareBounds(isFinal);
@@ -189,7 +192,7 @@ export class SourceComparison {
         return records.findings;
       }),
       this.#compareSchemas(topics, signal),
-      this.#listUncopied(source),
+      this.#listUncopied(source, topics, signal),
       this.#check('clients', () => source.activeConsumers(topics)),
     ]);
     for (const topic of topics) {
@@ -212,16 +215,20 @@ export class SourceComparison {
     );
   }
 
-  #listUncopied({ notCopied, view }: Source): Promise<void> {
-    for (const topic of this.#purpose === 'verify' ? [] : this.mirrors)
-      if (holdOn(topic) !== undefined)
-        this.#unknown(
-          'positions',
-          "a queue reads it at the source, and may repeat acknowledged messages here. Stop the queue's consumers, and promote it by force",
-          topic.name,
-        );
-    const isLeftBehind = this.#purpose !== 'verify' && this.#selection.topics === undefined;
-    return this.#check('state', async () => (view ? notCopied.compare(view, isLeftBehind) : []));
+  async #listUncopied(source: Source, topics: readonly Topic[], signal: AbortSignal): Promise<void> {
+    const { view, notCopied } = source;
+    if (view === undefined) return;
+    const options = { clock: this.#context.clock, signal, source, view };
+    const isPromotion = this.#purpose !== 'verify';
+    // a source that is promoted as a whole may be switched off next
+    const isLeftBehind = isPromotion && this.#selection.topics === undefined;
+    await Promise.all([
+      isPromotion && this.#check('positions', () => unfinishedQueues(options, topics, this.queueStarts)),
+      this.#check('state', async () => [
+        ...(await notCopied.compare(view)),
+        ...(isLeftBehind ? await dataLeftBehind(options, topics) : []),
+      ]),
+    ]);
   }
 
   async #listProducers({ client }: Source, records: RecordChecks): Promise<void> {

@@ -1,0 +1,103 @@
+/** The state that a source of ours has on the mirrored topics, and that a promotion would lose. */
+import { Pace, type Topic } from '@robustmq/core';
+import { errorMessage, holdOn, UNCOPIED_DATA } from '@robustmq/core/internal';
+import { RESOURCE_TYPES } from '../../admin/config-resource.ts';
+import { STATE_PREFIX } from '../../admin/standby-configs.ts';
+import { ERRORS } from '../../error-codes.ts';
+import { checkErrorCode } from '../client/errors.ts';
+import type { MirrorContext } from '../context.ts';
+import type { Finding } from '../findings.ts';
+import type { Source } from '../source.ts';
+import { ASSUMED_QUEUE_ID } from '../source-details.ts';
+import { listOffsets, type SourceView } from '../source-view.ts';
+import { sourceLogOf } from './partition.ts';
+import { findTopicState, QUEUES, type TopicState } from './topic-state.ts';
+
+interface Options extends Pick<MirrorContext, 'clock' | 'signal'> {
+  readonly source: Source;
+  readonly view: SourceView;
+}
+
+/** Never rejects. */
+export async function dataLeftBehind(options: Options, topics: readonly Topic[]): Promise<Finding[]> {
+  const [check, advice] = ['state', 'name the topics instead of the source'] as const;
+  const used = options.source.notCopied.list().map((what) => what.replace(/^any /, ''));
+  const findings = UNCOPIED_DATA.filter(({ what }) => used.includes(what)).map(({ what, topic: internalTopic }) =>
+    stateOn(options, internalTopic, topics).then(
+      (found) =>
+        [...found.keys()].map((topic): Finding => {
+          const message = `the source has ${what} that may need it, which are not copied. If you no longer need them, ${advice}`;
+          return { check, kind: 'unknown', topic, message };
+        }),
+      (error: unknown): Finding[] => {
+        const message = `the source does not tell whether it has ${what} on these topics: ${errorMessage(error)}. Give the mirror's user Read on ${internalTopic}, or ${advice}`;
+        return [{ check, kind: 'unknown', message }];
+      },
+    ),
+  );
+  return (await Promise.all(findings)).flat();
+}
+
+/** @param starts receives, by topic id, where each empty queue continues */
+export async function unfinishedQueues(
+  options: Options,
+  mirrors: readonly Topic[],
+  starts: Map<string, readonly number[]>,
+): Promise<Finding[]> {
+  const { source, view } = options;
+  // a stream has no acknowledgements
+  const topics = mirrors.filter((topic) => holdOn(topic) !== undefined && holdOn(topic)?.retention === undefined);
+  if (topics.length === 0) return [];
+  const routes = topics.flatMap((topic) => view.routesOf(topic));
+  const [startOf, endOf] = [
+    await listOffsets(source.client, routes, 'start'),
+    await listOffsets(source.client, routes, 'end'),
+  ];
+  let unfinished = 'is not empty';
+  const progress = await stateOn(options, QUEUES, topics).catch((error: unknown) => {
+    unfinished = `may not be empty (${errorMessage(error)}: give the mirror's user Read on ${QUEUES})`;
+  });
+  return topics.flatMap((topic): Finding[] => {
+    const [hold, floors, own] = [holdOn(topic), progress?.get(topic.name), view.routesOf(topic)];
+    if (hold?.id === ASSUMED_QUEUE_ID && progress !== undefined && floors === undefined) return [];
+    const floorOf = (shard: number): number => Math.max(floors?.[shard] ?? 0, hold?.from?.[shard] ?? 0);
+    if (own.every((route) => Math.max(startOf(route), floorOf(route.partition)) >= endOf(route))) {
+      starts.set(topic.id, own.map(endOf));
+      return [];
+    }
+    const message = `a queue reads it at the source, ${unfinished}, and may repeat acknowledged messages here. Drain the queue, or stop its consumers and promote it by force`;
+    return [{ check: 'positions', kind: 'unknown', topic: topic.name, message }];
+  });
+}
+
+/** Asks the source. Releases up to 0.1.2 do not answer, so their internal topic is read instead. */
+async function stateOn(options: Options, internalTopic: string, mirrors: readonly Topic[]): Promise<TopicState> {
+  const { source, view, clock, signal } = options;
+  const { client } = source;
+  const configurationKeys = mirrors.map(({ name }) => name);
+  const resources = [
+    { resourceType: RESOURCE_TYPES.broker, resourceName: STATE_PREFIX + internalTopic, configurationKeys },
+  ];
+  const [told] = (await client.request(view.brokers[0] ?? -1, 'DescribeConfigs', { resources })).results;
+  if (told?.errorCode === ERRORS.NONE)
+    return new Map(told.configs.map(({ name, value }) => [name, JSON.parse(value ?? '[]')]));
+  if (told?.errorCode === ERRORS.REQUEST_TIMED_OUT) throw new Error(told.errorMessage ?? 'it cannot read its state');
+
+  const [listed] = (await client.metadata([internalTopic], signal)).topics;
+  if (listed === undefined) throw new Error(`it does not describe ${internalTopic}`);
+  // an internal topic that was never used has a name that clients may not create
+  if (listed.errorCode === ERRORS.UNKNOWN_TOPIC_OR_PARTITION || listed.errorCode === ERRORS.INVALID_TOPIC_EXCEPTION)
+    return new Map();
+  checkErrorCode(listed.errorCode, `describe ${internalTopic}`);
+  const routes = listed.partitions.map(({ partitionIndex: partition, leaderId: leader, leaderEpoch }) => ({
+    topic: internalTopic,
+    topicId: listed.topicId,
+    partition,
+    leader,
+    leaderEpoch,
+  }));
+  const endOf = await listOffsets(client, routes, 'end');
+  const shards = routes.map((route) => ({ log: sourceLogOf({ client, signal }, route, true), end: endOf(route) }));
+  const topics = mirrors.map((topic) => ({ ...topic, id: view.originOf(topic).topicId }));
+  return findTopicState({ internalTopic, shards, topics, pace: new Pace(clock) });
+}

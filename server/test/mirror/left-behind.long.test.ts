@@ -1,0 +1,128 @@
+/** A promotion refuses for state that is not copied only if some is left on the promoted topics. */
+import { MemoryMeta } from '@robustmq/core/testing';
+import mqtt from 'mqtt';
+import { describe, expect, test } from 'vitest';
+import { CODES, RemotingWire } from '../../../test/support/remoting-wire.ts';
+import { channelOn, drainQueue, send } from '../amqp/clients.ts';
+import { run, withNodes } from '../engine-nodes.ts';
+import { portOf } from '../node-fixture.ts';
+import { following, PASSWORD, startSite } from './site.ts';
+
+const AMQP = 'brokers.amqp.port=0';
+const PROMOTE = 'mirror promote --source old';
+const LOGIN = ['sasl.mechanism=PLAIN', 'sasl.user=mirror', `sasl.password=${PASSWORD}`];
+const RECIPE = ['read,describe-configs topic orders*', 'describe group *'];
+const STATE = ['__retained', '__sessions', '__later', '__queues', '__robust.rocketmq'].map(
+  (name) => `read topic ${name}`,
+);
+
+async function asDevice({ node }, options, use = async (_client) => {}) {
+  const url = `mqtt://127.0.0.1:${portOf(node, 'mqtt')}`;
+  const client = await mqtt.connectAsync(url, { reconnectPeriod: 0, ...options });
+  await use(client);
+  await client.endAsync();
+}
+
+const retain = (site, name, payload) =>
+  asDevice(site, {}, (client) => client.publishAsync(name, payload, { qos: 1, retain: true }));
+const subscribe = (site, clientId, filter) =>
+  asDevice(site, { clientId, clean: false }, (client) => client.subscribeAsync(filter, { qos: 1 }));
+
+/** Without `describe` on the cluster, a source tells a mirror no more than release 0.1.1 does. */
+async function standbyOf(primary, ...rules) {
+  await primary.addUser('mirror', ...RECIPE, ...rules);
+  return startSite([AMQP, ...following(primary, ...LOGIN, 'groups=[]')]);
+}
+
+describe.each([
+  ['tells its state', ['describe cluster']],
+  ['lets the mirror read its internal topics', STATE],
+])('a source that %s', (_, rules) => {
+  test('is refused for the state on mirrored topics, until that is deleted', async () => {
+    const primary = await startSite();
+    for (const topic of ['orders-r', 'orders-s', 'orders-d', 'other']) await primary.run(`pub ${topic} one`);
+    for (const name of ['orders-r', 'other', 'lamps/1']) await retain(primary, name, 'on');
+    await subscribe(primary, 'reader', '$share/all/orders-s');
+    await primary.run('later add other two --delay 1h');
+    const { id } = JSON.parse(await primary.run('later add orders-d two --delay 1h --json'));
+    const standby = await standbyOf(primary, ...rules);
+    const refusal = await standby.run(PROMOTE).catch(({ message }) => message);
+    expect(refusal).toMatch(/orders-r: the source has MQTT retained messages/);
+    expect(refusal).toMatch(/orders-s: the source has MQTT sessions/);
+    expect(refusal).toMatch(/orders-d: the source has delayed messages/);
+
+    await retain(primary, 'orders-r', '');
+    await asDevice(primary, { clientId: 'reader', clean: true });
+    await primary.run(`later cancel orders-d ${id}`);
+    await standby.run(PROMOTE);
+  }, 120_000);
+
+  test('is promoted once its queue is empty, which then repeats no message', async () => {
+    const primary = await startSite([AMQP]);
+    const before = await channelOn(primary.node);
+    for (const queue of ['orders', 'orders-unused']) await before.assertQueue(queue);
+    await before.assertQueue('retry', { messageTtl: 0, deadLetterExchange: '', deadLetterRoutingKey: 'orders' });
+    await send(before, '', 'orders', 'a');
+    await send(before, '', 'retry', 'ends with a transaction marker');
+    await expect.poll(async () => (await before.checkQueue('orders')).messageCount).toBe(2);
+    const [first, second] = [await before.get('orders'), await before.get('orders')];
+    before.ack(second);
+    const standby = await standbyOf(primary, ...rules);
+    await expect(standby.run(PROMOTE)).rejects.toThrow(/^[^;]*orders: a queue reads it[^;]*$/);
+
+    before.ack(first);
+    await standby.run(PROMOTE);
+    const after = await channelOn(standby.node);
+    await after.assertQueue('orders');
+    await send(after, '', 'orders', 'new');
+    expect(await drainQueue(after, 'orders')).toEqual(['new']);
+  }, 120_000);
+});
+
+test('sessions on other names do not stop a promotion, and one that would read a later topic does', async () => {
+  const primary = await startSite();
+  await subscribe(primary, 'lamp', 'lamps/#');
+  await subscribe(primary, 'early', 'orders');
+  await primary.run('pub orders one');
+  const standby = await standbyOf(primary, 'describe cluster');
+  await expect(standby.run(PROMOTE)).rejects.toThrow('orders: the source has MQTT sessions');
+  await asDevice(primary, { clientId: 'early', clean: true });
+  await standby.run(PROMOTE);
+}, 120_000);
+
+test(
+  'a source with several nodes finds the state that any of them holds',
+  () =>
+    withNodes(new MemoryMeta(), async ({ start }) => {
+      const [one, two] = [{ node: await start(1) }, { node: await start(2) }];
+      await run(one.node, 'pub orders one');
+      const clients = ['a', 'b', 'c', 'd', 'e', 'f'];
+      for (const clientId of clients) await subscribe(two, clientId, 'orders');
+      const standby = await startSite(following(one));
+      for (const clientId of clients) {
+        await expect(standby.run(PROMOTE)).rejects.toThrow('orders: the source has MQTT sessions that');
+        await asDevice(two, { clientId, clean: true });
+      }
+      await standby.run(PROMOTE);
+    }),
+  120_000,
+);
+
+test("a RocketMQ group's offset stops the promotion of its own topic only", async () => {
+  const primary = await startSite(['brokers.rocketmq.port=0', 'brokers.rocketmq.remoting.port=0']);
+  for (const topic of ['orders', 'orders-unread', 'other']) await primary.run(`pub ${topic} one`);
+  const wire = new RemotingWire(portOf(primary.node, 'rocketmq-remoting'));
+  for (const topic of ['orders', 'other'])
+    await wire.must(CODES.commitOffset, { consumerGroup: 'g', topic, queueId: 0, commitOffset: 1 });
+  wire.close();
+  const standby = await startSite(following(primary));
+  await expect(standby.run(PROMOTE)).rejects.toThrow(/^\w+: orders: the source has RocketMQ groups[^;]*$/);
+}, 120_000);
+
+test('a source that neither tells nor shows its state is refused, with the permission that is missing', async () => {
+  const primary = await startSite();
+  await primary.run('pub orders one');
+  const standby = await standbyOf(primary);
+  await expect(standby.run(PROMOTE)).rejects.toThrow(/does not tell whether it has MQTT sessions.*Read on __sessions/);
+  await standby.run('mirror promote orders');
+}, 120_000);
