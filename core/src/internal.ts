@@ -73,6 +73,7 @@ export {
   changeUsedFeatures,
   describeMissing,
   evictNode,
+  findNodeWithout,
   missingFeatures,
   readUsedFeatures,
   refuseUnknownFeatures,
@@ -111,8 +112,9 @@ export {
   type NextStep,
   type ShardLayout,
 } from './layout/report.ts';
+export type { LeasedStore } from './lease/lease-values.ts';
 export { runningOwner } from './lease/owner-check.ts';
-export type { LeasedStore, StoreLease } from './lease/store-lease.ts';
+export type { StoreLease } from './lease/store-lease.ts';
 export { type LeaseContext, StoreLeases } from './lease/store-leases.ts';
 export { isLoopback } from './loopback.ts';
 export { type MemoryPool, openShare, registerPools } from './memory-pools.ts';

@@ -91,6 +91,11 @@ export const ERRORS: Explanations = {
     means: 'In the last five minutes, a limit of a virtual host or user refused a connection, channel or queue.',
     todo: 'List the limits with GET /api/vhost-limits and /api/user-limits. Raise the limit, or close what is unused.',
   },
+  LEASE_FAILING: {
+    means:
+      'A store refuses the small values that tell this node from its copies. After a restart, the node writes nothing there until it accepts one.',
+    todo: 'Free space in the store, or let the node create objects under `lease/` and files named `.lease-*`. The node retries every 10 s.',
+  },
   CERTIFICATE_EXPIRES: {
     means:
       "A listener's certificate, or the last of the CAs that it trusts, expires soon or has expired. After expiry, open connections continue but new ones fail.",

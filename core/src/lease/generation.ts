@@ -20,6 +20,38 @@ export interface Generation {
   readonly takeovers?: number | undefined;
   /** The places of the holders. A copy can add its own to its Meta, but not to a store that refuses writes. */
   readonly places?: readonly string[];
+  /** Its place among the numbered generations. Release 0.1.2 writes neither this nor the next two. */
+  readonly slot?: number;
+  /** How far the removal of old slots has come. */
+  readonly cleared?: number;
+  /** The number of the claim that its writer looks for. */
+  readonly claim?: number;
+}
+
+/** The newest generation under each kind of name. It is undefined if it is missing or unreadable. */
+export interface StoredGenerations {
+  readonly plain: Generation | undefined;
+  readonly numbered: Generation | undefined;
+  readonly nextSlot: number;
+  /** Whether the newest one is damaged or offline. */
+  readonly isUnreadable: boolean;
+}
+
+/** What Meta knows of the generations under one kind of name. */
+interface History {
+  /** The newest generation that was read from the store. Older ones can only be late writes. */
+  readonly seen: Pick<Generation, 'number' | 'token'>;
+  /** The tokens of the latest generations. */
+  readonly tokens: readonly string[];
+}
+
+/** The next generation. */
+interface Step {
+  readonly token: string;
+  /** Whether it is written under the plain name too. */
+  readonly isPlain: boolean;
+  /** The number of the claim that it ends. */
+  readonly claim: number | undefined;
 }
 
 export interface Holder {
@@ -29,14 +61,12 @@ export interface Holder {
   readonly state: 'waiting' | 'running' | 'stopped';
 }
 
-export interface LeaseRow {
+/** Its own history is that of the plain name, as in release 0.1.2. */
+export interface LeaseRow extends History {
   readonly number: number;
   /** The wall time of the latest generation, in ms. */
   readonly at?: number;
-  /** The newest generation that was read from the store. Older ones can only be late writes. */
-  readonly seen: Pick<Generation, 'number' | 'token'>;
-  /** The tokens of the latest generations. */
-  readonly tokens: readonly string[];
+  readonly numbered?: History & { readonly slot: number; readonly claim: number };
   readonly holders: readonly Holder[];
   /** The node that took the store over for a backup, until Meta has been updated from the store. */
   readonly takenBy?: number | undefined;
@@ -66,25 +96,35 @@ export const leaseCodec: RowCodec<LeaseRow> = rowCodec('G', 1, (json) => {
 export function parseGeneration(text = ''): Generation | undefined {
   try {
     const found: Generation = JSON.parse(text);
-    return [found.number, found.at, found.pollMs].every(Number.isSafeInteger) ? found : undefined;
+    const { number, at, pollMs, slot = 0, cleared = 0, claim = 0 } = found;
+    return [number, at, pollMs, slot, cleared, claim].every(Number.isSafeInteger) ? found : undefined;
   } catch {
     return undefined;
   }
 }
 
-export function knows({ seen, tokens }: LeaseRow, { number, token }: Generation): boolean {
-  return number < seen.number || token === seen.token || tokens.includes(token);
+export function newestOf(...found: readonly (Generation | undefined)[]): Generation | undefined {
+  return found.reduce((newest, one) => (one && one.number >= (newest?.number ?? 0) ? one : newest), undefined);
+}
+
+/** The stored generations that Meta does not know, the last written first. */
+export function unknownTo(row: LeaseRow, { plain, numbered }: StoredGenerations): Generation[] {
+  return [...unknown(row.numbered ?? NEW_LEASE, numbered), ...unknown(row, plain)].sort((a, b) => b.at - a.at);
 }
 
 export function isReleased({ holders }: LeaseRow): boolean {
   return holders.every(({ state }) => state === 'stopped');
 }
 
-export function advanced(row: LeaseRow, found: Generation | undefined, token: string): LeaseRow {
-  const newest = found !== undefined && found.number >= row.seen.number ? found : row.seen;
-  const seen = { number: newest.number, token: newest.token };
-  const tokens = [...row.tokens.slice(row.tokens.indexOf(seen.token) + 1), token].slice(-MAX_TOKENS);
-  return { ...row, number: Math.max(row.number, seen.number) + 1, seen, tokens };
+export function advanced(row: LeaseRow, stored: StoredGenerations, { token, isPlain, claim = -1 }: Step): LeaseRow {
+  const before = row.numbered ?? { ...NEW_LEASE, slot: 0, claim: 0 };
+  const plain = extended(row, stored.plain, isPlain ? [token] : []);
+  const numbered = {
+    ...extended(before, stored.numbered, [token]),
+    slot: Math.max(before.slot, stored.nextSlot),
+    claim: Math.max(before.claim, stored.numbered?.claim ?? 0, claim + 1),
+  };
+  return { ...row, ...plain, number: Math.max(row.number, plain.seen.number, numbered.seen.number) + 1, numbered };
 }
 
 export function withHolder(row: LeaseRow, holder: Holder): LeaseRow {
@@ -93,4 +133,13 @@ export function withHolder(row: LeaseRow, holder: Holder): LeaseRow {
 
 export function withWaitingAdmitted(row: LeaseRow): LeaseRow {
   return { ...row, holders: row.holders.map((one) => (one.state === 'waiting' ? { ...one, state: 'running' } : one)) };
+}
+
+function unknown({ seen, tokens }: History, found: Generation | undefined): Generation[] {
+  return !found || found.number < seen.number || [seen.token, ...tokens].includes(found.token) ? [] : [found];
+}
+
+function extended({ seen, tokens }: History, found: Generation | undefined, added: readonly string[]): History {
+  const { number, token } = found !== undefined && found.number >= seen.number ? found : seen;
+  return { seen: { number, token }, tokens: [...tokens.slice(tokens.indexOf(token) + 1), ...added].slice(-MAX_TOKENS) };
 }

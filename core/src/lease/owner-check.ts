@@ -1,7 +1,7 @@
 import { sleep } from '../async/sleep.ts';
 import type { Clock, Random } from '../world.ts';
-import { type Generation, parseGeneration } from './generation.ts';
-import type { LeasedStore } from './store-lease.ts';
+import { newestOf } from './generation.ts';
+import { type LeasedStore, LeaseValues } from './lease-values.ts';
 
 /** Each takes a tenth of the owner's poll interval. */
 const READS = 15;
@@ -11,14 +11,18 @@ export async function runningOwner(
   store: LeasedStore,
   world: { readonly clock: Clock; readonly random: Random },
 ): Promise<string | undefined> {
-  const read = async (): Promise<Generation | undefined> =>
-    parseGeneration(Buffer.from((await store.get('generation')) ?? []).toString());
-  const before = await read();
+  const values = new LeaseValues(store);
+  const stored = await values.generations();
+  const before = newestOf(stored.plain, stored.numbered);
   if (before === undefined || before.isReleased) return undefined;
-  await store.put('claim', Buffer.from(world.random.uuid()));
+  // an owner of release 0.1.2 looks only at the plain claim
+  const isAsked = await values.putPlain('claim', world.random.uuid());
+  if (before.claim !== undefined) await values.putClaim(before.claim, world.random.uuid());
+  else if (!isAsked) await store.put('claim', Buffer.from(world.random.uuid()));
   for (let count = 0; count < READS; count++) {
     await sleep(world, before.pollMs / 10);
-    const now = await read();
+    const { plain, numbered } = await values.generations();
+    const now = newestOf(plain, numbered);
     if (now !== undefined && now.token !== before.token) return now.by;
   }
   return undefined;

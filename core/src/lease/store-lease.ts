@@ -1,10 +1,4 @@
-/**
- * One process's right to change a store outside its data directory (docs/decisions/100-store-generations.md). It needs
- * only two small values in the store that can be read and overwritten:
- *
- *     generation   advanced by the owner at its start and stop, after changes, and in answer to a claim
- *     claim        written by a process that cannot tell whether the last owner is still running
- */
+/** One process's right to change a store outside its data directory (docs/decisions/100-store-generations.md). */
 import { Condition } from '../async/condition.ts';
 import { Loop } from '../async/loop.ts';
 import { RecentCheck } from '../async/recent-check.ts';
@@ -17,33 +11,23 @@ import {
   type Generation,
   type Holder,
   isReleased,
-  knows,
   type LeaseRow,
   NEW_LEASE,
-  parseGeneration,
+  newestOf,
+  type StoredGenerations,
+  unknownTo,
   withHolder,
   withWaitingAdmitted,
 } from './generation.ts';
+import { type LeasedStore, LeaseValues } from './lease-values.ts';
 import { outOfDateError, unfinishedError, unreadableError } from './refusals.ts';
-
-export interface LeasedStore {
-  /** The same on all nodes and in all copies of them. */
-  readonly id: string;
-  readonly where: string;
-  /** These lengthen the intervals, for a store with a request budget. */
-  readonly minPollMs?: number;
-  readonly minAdvanceMs?: number;
-  /** Returns no bytes for a value that exists but cannot be read. */
-  get(name: 'generation' | 'claim'): Promise<Uint8Array | undefined>;
-  put(name: 'generation' | 'claim', value: Buffer): Promise<unknown>;
-  /** Called once if the store turns out to belong to another process. */
-  lost?(error: StorageError): void;
-}
 
 export interface LeaseOptions extends Omit<Holder, 'state'> {
   readonly host: string;
   /** Wall time in ms. A store whose generation is older may be taken over. */
   readonly takeOverBefore?: number | undefined;
+  /** Whether the cluster has a node that knows only the plain names. */
+  hasOlderNode?(): Promise<boolean>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -65,15 +49,27 @@ export interface LeaseHost {
   closed(): void;
 }
 
+interface AdvanceOptions {
+  readonly edit?: (row: LeaseRow) => LeaseRow;
+  /** The number of the claim that the generation ends. */
+  readonly claim?: number | undefined;
+  readonly cleared?: number;
+}
+
 const POLL_MS = 10_000;
 /** In poll intervals. A claim outlasts every check that the owner made before it. */
 const CHECK_VALID = 1.5;
 const CLAIM_WAIT = 2.5;
 const MAX_CLOCK_SKEW_MS = 60_000;
 const RELEASE_TIMEOUT_MS = 2000;
+/** A store that refuses the plain generation this often would refuse release 0.1.2 too. */
+const PLAIN_ATTEMPTS = 3;
 
 export class StoreLease {
+  /** Why the last write failed. */
+  writeError: Error | undefined;
   readonly #store: LeasedStore;
+  readonly #values: LeaseValues;
   readonly #options: LeaseOptions;
   readonly #host: LeaseHost;
   readonly #pollMs: number;
@@ -83,7 +79,12 @@ export class StoreLease {
   #acquiring: Promise<void> | undefined;
   #isHeld = false;
   #ended: StorageError | undefined;
+  /** The plain claim as it was at the last check. */
   #answeredClaim: string | undefined;
+  /** The number of the claim that the store's generation named then. */
+  #namedClaim = Infinity;
+  /** Release 0.1.2 is shown each start and stop, and the answer to its claim. */
+  #plainAttempts = PLAIN_ATTEMPTS;
   #hasChanges = false;
   /** The monotonic start of the first poll since the last successful one. */
   #unansweredSince: number | undefined;
@@ -92,6 +93,7 @@ export class StoreLease {
 
   constructor(store: LeasedStore, options: LeaseOptions, host: LeaseHost) {
     this.#store = store;
+    this.#values = new LeaseValues(store);
     this.#options = options;
     this.#host = host;
     this.#checked = new RecentCheck(options.clock);
@@ -174,7 +176,10 @@ export class StoreLease {
     this.#end(new StorageError('CLOSED', 'the store is closed'));
     this.#host.closed();
     if (!wasHeld) return;
-    const released = this.#loop.stop().then(async () => this.#advance(await this.#ownGeneration(), 'stopped'));
+    const released = this.#loop.stop().then(async () => {
+      this.#plainAttempts = 1;
+      await this.#advance(await this.#ownGenerations(), 'stopped');
+    });
     await settlesWithin(this.#options.clock, RELEASE_TIMEOUT_MS, released).catch(() => {});
   }
 
@@ -192,37 +197,39 @@ export class StoreLease {
 
   async #acquire(): Promise<void> {
     const { node, place, takeOverBefore, clock, random, logger } = this.#options;
-    const text = await this.#get('generation');
-    let found = parseGeneration(text);
-    const isUnreadable = text !== undefined && found === undefined;
+    let stored = await this.#values.generations(this.#row.numbered?.slot);
+    const { isUnreadable } = stored;
     const row = (await this.#host.read()) ?? NEW_LEASE;
-    const foreign = found && !knows(row, found) ? found : undefined;
+    const taken = unknownTo(row, stored);
+    const [foreign] = taken;
     // a time in the future would let any copy take the store during a restart of its owner
     const isPast = (takeOverBefore ?? 0) <= Math.max(clock.wall(), foreign?.at ?? 0) + MAX_CLOCK_SKEW_MS;
     if (foreign && !(isPast && foreign.at < (takeOverBefore ?? 0))) this.#refuse(foreign);
     if (row.takenBy !== undefined && takeOverBefore === undefined)
       this.#lose(unfinishedError(this.#store.where, clock));
+    const found = foreign ?? newestOf(stored.plain, stored.numbered);
     // without a generation, Meta may be a backup from an earlier clean stop
-    const isCurrent = found !== undefined || (row.number === 0 && !isUnreadable);
+    const isCurrent = !isUnreadable && (row.numbered ? stored.numbered !== undefined : !!found || row.number === 0);
     const isNamed = found?.places?.includes(place);
     const isBack = this.#isAdmitted(row) && isNamed !== false;
     const isFree = foreign ? foreign.isReleased : (isCurrent && isReleased(row)) || isBack;
-    const isAbandoned = !isFree && (await this.#claim(found, foreign));
+    const claim = (stored.numbered ?? row.numbered)?.claim ?? 0;
+    const isAbandoned = !isFree && (await this.#claim(claim, found, taken));
     // an idle store cannot tell that this node is a copy, but another one could
     const refusal = this.#host.refusal();
     if (isAbandoned && refusal) this.#lose(refusal);
     const isUnproven = isAbandoned && isUnreadable;
     if (isUnproven && !this.mayTakeOver) this.#lose(unreadableError(this.#store.where, clock));
-    // a store may deny access to a value that does not exist
-    const claim = (await this.#get('claim')) || (await this.#put('claim', random.uuid()));
-    found = await this.#ownGeneration(foreign);
+    // its absence later shows that the store was emptied
+    this.#answeredClaim = (await this.#values.plainClaim()) || (await this.#renewPlainClaim(random.uuid()));
+    if (!isFree) stored = await this.#ownGenerations(taken, true);
     this.#throwIfEnded();
     // a backup may have the current generation of an idle store
     const mayBeCopy = found && ((isPast && this.mayTakeOver) || (isAbandoned && found.by !== this.#name));
-    await this.#advance(found, 'running', (before) => {
+    const edit = (before: LeaseRow): LeaseRow => {
       // the owner may have crashed before its generation told of its last changes
       const isAsked = isAbandoned && isPast && (before.at ?? 0) < (takeOverBefore ?? 0) && before.takenBy === undefined;
-      const isTaken = isUnproven || (found !== undefined && (isAsked || !knows(before, found)));
+      const isTaken = isUnproven || (found !== undefined && (isAsked || unknownTo(before, stored).length > 0));
       const holders = before.holders.filter(({ state }) => state === 'waiting' || !(isAbandoned || isTaken));
       const takeovers = Math.max(before.takeovers ?? 0, found?.takeovers ?? 0) + 1;
       return {
@@ -232,13 +239,14 @@ export class StoreLease {
         ...((isTaken || mayBeCopy) && { takenAt: clock.wall() }),
         ...(isTaken && this.#host.willResume() && { takenBy: node, takeovers }),
       };
-    }).catch((error: unknown) => {
+    };
+    // an unanswered claim stays in the store, so that an owner that was only cut off finds it
+    await this.#advance(stored, 'running', { edit, claim: isAbandoned ? claim : undefined }).catch((error: unknown) => {
       // only deletions make room for a generation, and the polls keep trying
       if (!(isStorageError(error, 'DISK_FULL') && isBack && isNamed && !foreign)) throw error;
     });
     this.#throwIfEnded();
     if (foreign) logger.warn({ store: this.#store.where, from: foreign.by }, 'this node has taken over the store');
-    this.#answeredClaim = claim;
     this.#isHeld = true;
     // the next poll notices a copy that has started at the same moment
     this.noteChange();
@@ -251,64 +259,96 @@ export class StoreLease {
   }
 
   /** Asks its own cluster through Meta, and any other owner through the store. @returns true if none answers */
-  async #claim(found: Generation | undefined, foreign: Generation | undefined): Promise<boolean> {
+  async #claim(number: number, found: Generation | undefined, taken: readonly Generation[]): Promise<boolean> {
     const { node, place, clock, random, logger } = this.#options;
     await this.#change((row) => withHolder(row, { node, place, state: 'waiting' }));
-    await this.#put('claim', random.uuid());
+    await this.#writing(this.#values.putClaim(number, random.uuid()));
     const waitMs = CLAIM_WAIT * Math.max(this.#pollMs, found?.pollMs ?? 0);
     logger.info({ store: this.#store.where, waitMs }, "checking whether the store's last owner is still running");
     const admitted = this.#changed.until(
       () => this.#isAdmitted(this.#row) || this.#isHeld || this.#ended !== undefined,
     );
-    for (const until = clock.monotonic() + waitMs; clock.monotonic() < until; await this.#ownGeneration(foreign))
+    let hasPlainClaim = false;
+    for (let until = clock.monotonic() + waitMs; clock.monotonic() < until; await this.#ownGenerations(taken)) {
+      // an owner of release 0.1.2 looks only there, and cannot own a store that keeps refusing this write
+      if (!hasPlainClaim && (await this.#values.putPlain('claim', random.uuid())))
+        [hasPlainClaim, until] = [true, clock.monotonic() + waitMs];
       if (await settlesWithin(clock, waitMs / 10, admitted)) return false;
+    }
     return true;
   }
 
   async #poll(): Promise<void> {
     if (!this.#isHeld) return await this.acquire();
-    const sinceMs = this.#options.clock.monotonic() - (this.#advancedAt ?? Number.NEGATIVE_INFINITY);
-    const isDue = this.#hasChanges && sinceMs >= (this.#store.minAdvanceMs ?? 0);
-    if (!isDue && !this.#hasWaiters && (await this.#get('claim')) === this.#answeredClaim) return;
-    const found = await this.#check();
-    if (isDue && this.#hasChanges) await this.#advance(found, 'running');
+    const isDue = (): boolean =>
+      (this.#hasChanges || this.#plainAttempts > 0) &&
+      this.#options.clock.monotonic() - (this.#advancedAt ?? -Infinity) >= (this.#store.minAdvanceMs ?? 0);
+    if (!isDue() && !this.#hasWaiters && !(await this.#readClaims()).needsAnswer) return;
+    const stored = await this.#check();
+    if (isDue()) await this.#advance(stored, 'running', { cleared: await this.#values.removeGenerations(stored) });
     else if (this.#hasWaiters) await this.#change(withWaitingAdmitted);
   }
 
-  async #check(): Promise<Generation | undefined> {
+  async #readClaims(): Promise<{ plain: string | undefined; claim: number | undefined; needsAnswer: boolean }> {
+    const number = this.#row.numbered?.claim ?? 0;
+    const [plain, isClaimed] = await Promise.all([this.#values.plainClaim(), this.#values.hasClaim(number)]);
+    // a node that has ended a claim in Meta may have died before the store named the next one
+    const needsAnswer = isClaimed || plain !== this.#answeredClaim || this.#namedClaim < number;
+    return { plain, claim: isClaimed ? number : undefined, needsAnswer };
+  }
+
+  async #check(): Promise<StoredGenerations> {
     const succeeded = this.#checked.begin();
-    let claim = await this.#get('claim');
-    const found = await this.#ownGeneration();
+    let { plain, claim } = await this.#readClaims();
+    let stored = await this.#ownGenerations([], claim !== undefined);
     this.#throwIfEnded();
+    const isPlainClaimed = plain !== this.#answeredClaim;
     // a lifecycle rule has taken it offline, and will do so with each generation that is not renewed
-    if (claim === '') claim = await this.#put('claim', this.#options.random.uuid());
-    if (claim !== this.#answeredClaim) await this.#advance(found, 'running');
-    if (claim === undefined && this.#answeredClaim !== undefined) this.#host.noticed('emptied');
-    this.#answeredClaim = claim;
+    if (isPlainClaimed && plain === '') plain = (await this.#renewPlainClaim(this.#options.random.uuid())) ?? '';
+    if (isPlainClaimed) this.#plainAttempts = PLAIN_ATTEMPTS;
+    if (
+      isPlainClaimed ||
+      claim !== undefined ||
+      (stored.numbered?.claim ?? Infinity) < (this.#row.numbered?.claim ?? 0)
+    ) {
+      await this.#advance(stored, 'running', { claim });
+      // the claimant may have taken the store while this process was paused
+      stored = await this.#ownGenerations([], true);
+      if (claim !== undefined) await this.#values.removeClaim(claim);
+    }
+    if (plain === undefined && isPlainClaimed) this.#host.noticed('emptied');
+    this.#answeredClaim = plain;
+    this.#namedClaim = stored.numbered?.claim ?? Infinity;
     succeeded();
-    return found;
+    return stored;
   }
 
-  /** @throws INSTANCE_CHANGED unless Meta knows the store's generation, or it is the one that is being taken over */
-  async #ownGeneration(foreign?: Generation): Promise<Generation | undefined> {
-    const found = parseGeneration(await this.#get('generation'));
-    if (found === undefined || found.token === foreign?.token || knows(this.#row, found)) return found;
-    return knows((await this.#host.read()) ?? NEW_LEASE, found) ? found : this.#refuse(found);
+  async #renewPlainClaim(token: string): Promise<string | undefined> {
+    return (await this.#values.putPlain('claim', token)) ? token : undefined;
   }
 
-  async #advance(
-    found: Generation | undefined,
-    state: Holder['state'],
-    edit = (row: LeaseRow): LeaseRow => row,
-  ): Promise<void> {
+  /** @throws INSTANCE_CHANGED unless Meta knows the store's generations, or they are being taken over */
+  async #ownGenerations(taken: readonly Generation[] = [], isThorough = false): Promise<StoredGenerations> {
+    const stored = await this.#values.generations(this.#row.numbered?.slot, isThorough);
+    const foreignTo = (row = NEW_LEASE): Generation | undefined =>
+      unknownTo(row, stored).find((found) => !taken.some(({ token }) => token === found.token));
+    const foreign = foreignTo(this.#row) && foreignTo(await this.#host.read());
+    return foreign === undefined ? stored : this.#refuse(foreign);
+  }
+
+  async #advance(stored: StoredGenerations, state: Holder['state'], options: AdvanceOptions = {}): Promise<void> {
     const { node, place, clock, random } = this.#options;
+    const { edit = (row) => row, claim, cleared = stored.numbered?.cleared ?? stored.nextSlot - 1 } = options;
     const [token, at] = [random.uuid(), Math.floor(clock.wall())];
     this.#hasChanges = false;
     try {
-      const row = await this.#change((before) =>
-        withHolder(withWaitingAdmitted(advanced({ ...edit(before), at }, found, token)), { node, place, state }),
-      );
-      const generation: Generation = {
+      const isMissing = stored.plain === undefined || stored.numbered === undefined;
+      const isPlain = this.#plainAttempts > 0 || isMissing || (await this.#options.hasOlderNode?.()) === true;
+      const row = await this.#change((before) => {
+        const next = advanced({ ...edit(before), at }, stored, { token, isPlain, claim });
+        return withHolder(withWaitingAdmitted(next), { node, place, state });
+      });
+      const generation = {
         number: row.number,
         token,
         at,
@@ -317,8 +357,15 @@ export class StoreLease {
         isReleased: isReleased(row),
         takeovers: row.takeovers,
         places: row.holders.map((holder) => holder.place),
-      };
-      await this.#put('generation', JSON.stringify(generation));
+        slot: row.numbered?.slot ?? 0,
+        cleared,
+        claim: row.numbered?.claim ?? 0,
+      } satisfies Generation;
+      if (!(await this.#writing(this.#values.putGeneration(generation))))
+        return await this.#advance(await this.#ownGenerations(), state);
+      this.#namedClaim = generation.claim;
+      const isDone = !isPlain || (await this.#values.putPlain('generation', JSON.stringify(generation)));
+      this.#plainAttempts = isDone ? 0 : this.#plainAttempts - 1;
     } catch (error) {
       this.noteChange();
       throw error;
@@ -326,18 +373,21 @@ export class StoreLease {
     this.#advancedAt = clock.monotonic();
   }
 
+  async #writing<T>(write: Promise<T>): Promise<T> {
+    try {
+      const result = await write;
+      this.writeError = undefined;
+      return result;
+    } catch (error) {
+      if (this.writeError === undefined && this.#ended === undefined)
+        this.#options.logger.warn({ store: this.#store.where, err: error }, "the store's lease cannot be written");
+      if (error instanceof Error) this.writeError = error;
+      throw error;
+    }
+  }
+
   async #change(change: (row: LeaseRow) => LeaseRow): Promise<LeaseRow> {
     return (await this.#host.rows.change(this.#store.id, (row = NEW_LEASE) => change(row))) ?? NEW_LEASE;
-  }
-
-  async #get(name: 'generation' | 'claim'): Promise<string | undefined> {
-    const value = await this.#store.get(name);
-    return value && Buffer.from(value).toString();
-  }
-
-  async #put(name: 'generation' | 'claim', text: string): Promise<string> {
-    await this.#store.put(name, Buffer.from(text));
-    return text;
   }
 
   #refuse(found: Generation): never {

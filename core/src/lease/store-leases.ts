@@ -1,10 +1,11 @@
 import { Condition } from '../async/condition.ts';
-import { isStorageError, type StorageError } from '../errors.ts';
+import { describeError, isStorageError, type StorageError } from '../errors.ts';
 import { FollowedRows } from '../meta/followed-rows.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { type LeaseRow, leaseCodec } from './generation.ts';
-import { type LeasedStore, type LeaseOptions, type StoreEvent, StoreLease } from './store-lease.ts';
+import type { LeasedStore } from './lease-values.ts';
+import { type LeaseOptions, type StoreEvent, StoreLease } from './store-lease.ts';
 
 /** What a node adds to the context of engines, for the libraries in this repository. */
 export interface LeaseContext {
@@ -20,7 +21,7 @@ export class StoreLeases {
   refusal: StorageError | undefined;
   onEvent: ((event: StoreEvent) => void) | undefined;
   readonly #options: LeaseOptions & { readonly meta: Meta };
-  readonly #leases = new Map<StoreLease, string>();
+  readonly #leases = new Map<StoreLease, LeasedStore>();
   readonly #changed = new Condition();
   /** A node without such a store watches nothing. */
   #rows: Promise<FollowedRows<LeaseRow>> | undefined;
@@ -44,7 +45,7 @@ export class StoreLeases {
       noticed: (event) => this.onEvent?.(event),
       closed: () => this.#leases.delete(lease),
     });
-    this.#leases.set(lease, store.id);
+    this.#leases.set(lease, store);
     return lease;
   }
 
@@ -83,9 +84,17 @@ export class StoreLeases {
     return [...this.#leases.keys()].some(({ isFailing }) => isFailing);
   }
 
+  warnings(): { readonly code: string; readonly where: string; readonly detail: string }[] {
+    return [...this.#leases].flatMap(([{ writeError }, { where }]) => {
+      if (writeError === undefined) return [];
+      const detail = `the store's lease cannot be written, so the store may take no writes after a restart: ${describeError(writeError)}`;
+      return { code: 'LEASE_FAILING', where, detail };
+    });
+  }
+
   /** Whether the store with this id keeps all of its data, in case it is given back to its previous owner. */
   sparesAll(id: string, withinMs: number): boolean {
-    return [...this.#leases].some(([lease, own]) => own === id && lease.sparedWithin(withinMs) === 'all');
+    return [...this.#leases].some(([lease, own]) => own.id === id && lease.sparedWithin(withinMs) === 'all');
   }
 
   /** Reports a refusal that would have stopped the node's start, if the store had answered by then. */
@@ -101,7 +110,7 @@ export class StoreLeases {
 
   #followRows(): Promise<FollowedRows<LeaseRow>> {
     const took = (changed: string): void => {
-      for (const [lease, id] of this.#leases) if (id === changed) lease.rowChanged();
+      for (const [lease, { id }] of this.#leases) if (id === changed) lease.rowChanged();
       this.#changed.notifyAll();
     };
     this.#rows ??= FollowedRows.open({ ...this.#options, prefix: LEASES, codec: leaseCodec, took }).catch(

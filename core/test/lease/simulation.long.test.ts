@@ -1,16 +1,18 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { cases, seed } from '../../../test/support/seeds.ts';
-import { copyOf, openWorld } from './world.ts';
+import { copyOf, openWorld, STORE_KINDS } from './world.ts';
 
 const SEEDS = Array.from({ length: cases(80) }, (_, at) => seed + at);
 
-test.each(SEEDS)('only production changes the store, through restarts, moves and copies (seed %i)', (one) =>
-  simulate(one),
-);
+describe.each([...Object.keys(STORE_KINDS), 'with an expiry rule', 'shared with release 0.1.2'])('%s', (kind) => {
+  test.each(SEEDS)('only production changes the store, through restarts, moves and copies (seed %i)', (one) =>
+    simulate(one, kind),
+  );
+});
 
 test.each(['generation', 'claim'])('the simulation fails without the %s', async (name) => {
   const all = async () => {
-    for (const one of SEEDS) await simulate(one, name);
+    for (const one of SEEDS) await simulate(one, 'ordinary', name);
   };
   await expect(all()).rejects.toThrow('a copy');
 });
@@ -28,18 +30,21 @@ test('the row in Meta stays small over two months with a new broker every six ho
   expect(entries.reduce((bytes, { value }) => bytes + value.length, 0)).toBeLessThan(6000);
 }, 120_000);
 
-async function simulate(seed, dropped) {
-  const { start, meta, clock, random, store } = openWorld(seed, 300);
-  store.before = (kind, name) => (kind === 'put' && name === dropped ? 'dropped' : undefined);
+async function simulate(seed, storeKind, dropped) {
+  const { start, meta, clock, random, store } = openWorld(seed, 300, STORE_KINDS[storeKind]);
+  store.before = (kind, name) => (kind === 'put' && name.startsWith(dropped) ? 'dropped' : undefined);
   const pick = (all) => all[Math.floor(random.next() * all.length)];
   const nodes = [];
+  const isMixed = storeKind === 'shared with release 0.1.2';
   const change = async (node) => expect(await node.change(), 'production').toBe('done');
   const boot = async (at) => {
-    nodes[at] = await start(meta, pick([nodes[at], undefined]) ?? { node: at + 1 });
+    const hasOlderNode = async () => isMixed;
+    const known = pick([nodes[at], undefined]) ?? { node: at + 1 };
+    nodes[at] = await start(meta, { ...known, isOld: isMixed && pick([true, false]), hasOlderNode });
     await nodes[at].change(0);
   };
-  const tryCopy = async (copy) => {
-    const process = await start(copy, { node: pick(nodes).node });
+  const tryCopy = async (copy, mayBeOld = storeKind === 'ordinary' || isMixed) => {
+    const process = await start(copy, { node: pick(nodes).node, isOld: mayBeOld && pick([true, false]) });
     expect(await process.change(), 'a copy').toBe('INSTANCE_CHANGED');
     await process.stop();
   };
@@ -61,12 +66,22 @@ async function simulate(seed, dropped) {
     async () => {
       await change(pick(nodes));
       await clock.advance(12_000);
-      for (const node of nodes) await node[pick(['stop', 'kill'])]();
-      await tryCopy(pick(copies));
+      const ends = nodes.map(() => pick(['stop', 'kill']));
+      for (const [at, node] of nodes.entries()) await node[ends[at]]();
+      // without such a node, the old release learns only of starts and stops
+      await tryCopy(pick(copies), isMixed || (storeKind === 'ordinary' && ends.includes('stop')));
       copies.push(await copyOf(meta));
       for (const at of nodes.keys()) await boot(at);
       for (const node of nodes) await change(node);
     },
   ];
+  if (storeKind === 'with an expiry rule')
+    steps.push(async () => {
+      for (const name of [...store.values.keys()].slice(0, random.next() * store.values.size + 1))
+        store.values.delete(name);
+      await clock.advance(12_000);
+      await change(pick(nodes));
+      await clock.advance(12_000);
+    });
   for (let step = 0; step < 40; step++) await pick(steps)();
 }

@@ -95,11 +95,11 @@ test('one node finishes a takeover, also after a crash, and its setting takes no
   expect(await (await start(copy)).change(0)).toBe('done');
 });
 
-test('an idle owner reads once every 10 s, and writes nothing', async () => {
+test('an idle owner reads both kinds of claim every 10 s, and writes nothing', async () => {
   const { store, clock } = await withCopy();
   Object.assign(store, { gets: 0, puts: 0 });
   await clock.advance(3_600_000);
-  expect(store).toMatchObject({ gets: 360, puts: 0 });
+  expect(store).toMatchObject({ gets: 720, puts: 0 });
 });
 
 test.each([
@@ -114,18 +114,22 @@ test.each([
   const original = await start(meta, owner);
   await original.change();
   if (state === 'stopped') await original.stop();
-  store.values.set('generation', what === 'damaged' ? Buffer.from('{') : undefined);
+  for (const name of store.values.keys())
+    if (name.startsWith('generation')) store.values.set(name, what === 'damaged' ? Buffer.from('{') : undefined);
   expect(await (await start(backup)).change()).toBe(expected);
   if (expected === REFUSED) expect(await (await start(meta, original)).change()).toBe('done');
 });
 
 test('an unreadable generation can be taken over, and an idle owner renews one that goes offline', async () => {
   const { owner, start, meta, store, clock } = await withCopy();
-  const freeze = () => store.values.set('generation', Buffer.alloc(0)).set('claim', Buffer.alloc(0));
+  const freeze = () => {
+    for (const name of store.values.keys()) store.values.set(name, Buffer.alloc(0));
+  };
   for (const _ of [1, 2]) {
     freeze();
     await clock.advance(60_000);
-    expect(store.values.get('generation')).not.toHaveLength(0);
+    const renewed = [...store.values.keys()].filter((name) => store.values.get(name).length > 0);
+    expect(renewed).toEqual(['claim', 'generation', expect.stringMatching(/^generation-/)]);
   }
   await owner.stop();
   freeze();

@@ -1,21 +1,35 @@
-import { silentLogger, sleep } from '@robustmq/core';
+import { StorageError, silentLogger, sleep } from '@robustmq/core';
 import { StoreLeases } from '@robustmq/core/internal';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { StoreLeases as OldLeases } from './release-0.1.2/store-leases.ts';
 
 const hang = () => new Promise(() => {});
 
-/** A store without conditional writes, and processes that use it with their own or a shared Meta. */
-export function openWorld(seed = 1, latencyMs = 0) {
-  const [clock, random] = [new VirtualClock(), new SeededRandom(seed)];
-  const store = { values: new Map(), gets: 0, puts: 0, before: (_kind, _name) => undefined };
+/** What each kind of store refuses. `versions` counts a key's puts and deletions. */
+export const STORE_KINDS = {
+  ordinary: () => false,
+  'limited to three versions': (kind, _exists, versions) => kind === 'put' && versions >= 3,
+  'write-once': (kind, exists) => kind !== 'get' && exists,
+  'without deletions': (kind) => kind === 'delete',
+};
 
-  async function start(meta, { node = 1, place = random.uuid(), takeOverBefore } = {}) {
+/** A store without conditional writes, and processes that use it with their own or a shared Meta. */
+export function openWorld(seed = 1, latencyMs = 0, refuses = STORE_KINDS.ordinary) {
+  const [clock, random] = [new VirtualClock(), new SeededRandom(seed)];
+  const store = { values: new Map(), gets: 0, puts: 0, deletes: 0, before: (_kind, _name) => undefined };
+  const versions = new Map();
+
+  async function start(meta, { node = 1, place = random.uuid(), takeOverBefore, isOld = false, hasOlderNode } = {}) {
     let isKilled = false;
-    const request = async (kind, name) => {
+    const request = async (kind, name, apply) => {
       if (latencyMs > 0) await sleep({ clock }, random.next() * latencyMs);
       if (isKilled) await hang();
       store[`${kind}s`]++;
-      return (await store.before(kind, name)) !== 'dropped';
+      if ((await store.before(kind, name)) === 'dropped') return;
+      if (refuses(kind, store.values.has(name), versions.get(name) ?? 0))
+        throw new StorageError('STORE_DENIED', 'the store answers 403');
+      if (kind !== 'get') versions.set(name, (versions.get(name) ?? 0) + 1);
+      return apply();
     };
     const own = {
       get: (key) => meta.get(key),
@@ -23,23 +37,27 @@ export function openWorld(seed = 1, latencyMs = 0) {
       watch: (options) => meta.watch(options),
       commit: (mutation) => (isKilled ? hang() : meta.commit(mutation)),
     };
-    const leases = new StoreLeases({
+    const leases = new (isOld ? OldLeases : StoreLeases)({
       meta: own,
       node,
       place,
       host: 'one',
       takeOverBefore,
+      hasOlderNode,
       clock,
       random,
       logger: silentLogger,
     });
-    const lease = await leases.open({
+    const leased = {
       id: 'store',
       where: 'store',
-      get: (name) => request('get', name).then(() => store.values.get(name)),
-      put: async (name, value) => (await request('put', name)) && store.values.set(name, value),
-    });
+      get: (name) => request('get', name, () => store.values.get(name)),
+      put: (name, value) => request('put', name, () => store.values.set(name, value)),
+      delete: (name) => request('delete', name, () => store.values.delete(name)),
+    };
+    const lease = await leases.open(leased);
     return {
+      store: leased,
       node,
       place,
       leases,
@@ -61,7 +79,7 @@ export function openWorld(seed = 1, latencyMs = 0) {
     return result;
   }
 
-  return { clock, random, store, start, outcome, meta: new MemoryMeta() };
+  return { clock, random, store, versions, start, outcome, meta: new MemoryMeta() };
 }
 
 export async function copyOf(meta) {

@@ -69,6 +69,7 @@ export class StoreClient {
         if ((await this.get(MEDIUM_KEY)) !== undefined)
           await this.#write([{ type: 'put', key: leaseKey(incarnation, name), value }]);
       },
+      delete: (name) => this.#send([{ type: 'del', key: leaseKey(incarnation, name) }]),
       lost: (error) => this.#ctx.health({ status: 'failed', detail: describeError(error) }),
     });
     this.#lease = { incarnation, held };

@@ -14,7 +14,7 @@ import { createHash } from 'node:crypto';
  *     manifest/<number>                                 the contents of the archive
  *     schemas                                           a copy of the schema registry
  *     medium                                            the ownership marker
- *     lease/<marker>-generation, -claim                 tell the owner from its copies and backups
+ *     lease/<marker>-generation-<slot>, -claim-<n>      tell the owner from its copies and backups
  */
 export class ObjectNames {
   /** The prefix of all of this cluster's keys in the bucket. */

@@ -22,16 +22,18 @@ interface LeasedStoreOptions extends Pick<RetryingParts, 'settings' | 'random'> 
 
 export function leasedStore({ store, names, id, settings, random, lost }: LeasedStoreOptions): LeasedStore {
   const { getsPerHour = Infinity, putsPerHour = Infinity } = settings.requestBudget;
-  const blobs = blobsIn(store, names.root, random, { retryTimeoutMs: Math.min(settings.patienceMs, MAX_RETRY_MS) });
+  const retryTimeoutMs = Math.min(settings.patienceMs, MAX_RETRY_MS);
+  const blobs = blobsIn(store, names.root, random, { retryTimeoutMs, mayBeRefused: true });
   const objectOf = (name: string): string => `${LEASE_PREFIX}${id}-${name}`;
   return {
     id,
     ...(lost && { lost }),
     where: blobs.where,
     // polls get a quarter of the reads and generations a tenth of the writes; an answer may wait for its turn
-    minPollMs: HOUR_MS * Math.max(4 / getsPerHour, 1 / putsPerHour),
-    minAdvanceMs: (HOUR_MS * 10) / putsPerHour,
+    minPollMs: HOUR_MS * Math.max(8 / getsPerHour, 1 / putsPerHour),
+    minAdvanceMs: HOUR_MS * Math.max(16 / getsPerHour, 10 / putsPerHour),
     put: (name, value) => blobs.put(objectOf(name), value),
+    delete: (name) => blobs.delete(objectOf(name)),
     get: (name) =>
       blobs.get(objectOf(name), MAX_BYTES).catch(async (error: unknown) => {
         const kind = storeErrorKindOf(error);

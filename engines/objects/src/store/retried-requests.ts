@@ -87,6 +87,12 @@ export class RetriedRequests {
     const access = ACCESS[request];
     let damaged = 0;
     let mayBeApplied = false;
+    const record = (failure: StoreError, isUnsure: boolean): StorageError => {
+      const where = key === '' ? this.#where : `${this.#where}, ${key}`;
+      const error = asStorageError(failure, where, { mayBeApplied, isUnsure, hints: this.#parts.hints });
+      if (options.mayBeRefused !== true) this.#health?.recordFailure(access, failure.trouble, error);
+      return error;
+    };
     for (;;) {
       let failure: StoreError;
       try {
@@ -114,28 +120,17 @@ export class RetriedRequests {
         // a background upload would hold up the deletions that are queued behind it
         (trouble === 'full' && (options.priority === 'upkeep' || options.lasting === true)) ||
         damaged >= MAX_TRUNCATED_READS ||
+        (trouble === 'denied' && options.mayBeRefused === true) ||
         (isAuthError(trouble) && backoff.elapsedMs >= Math.min(retryTimeoutMs, DENIED_TIMEOUT_MS));
       // reported before the retries, because it takes deletions to make one of them succeed
-      if (trouble === 'full' && !isFinal) this.#recordFailure(access, failure, key, { mayBeApplied, isUnsure: false });
+      if (trouble === 'full' && !isFinal) record(failure, false);
       if (!isFinal && (await backoff.wait(signal))) continue;
       if (this.#closing.signal.aborted) throw interruptedError('CLOSED', 'The engine is closed', mayBeApplied, failure);
       if (signal.aborted) throw interruptedError('ABORTED', 'The request was aborted', mayBeApplied, failure);
       // with fewer truncated responses than the limit, the network may be at fault
       const isUnsure = trouble === 'truncated' && damaged < MAX_TRUNCATED_READS;
-      throw this.#recordFailure(access, failure, key, { mayBeApplied, isUnsure });
+      throw record(failure, isUnsure);
     }
-  }
-
-  #recordFailure(
-    access: Access,
-    failure: StoreError,
-    key: string,
-    outcome: { readonly mayBeApplied: boolean; readonly isUnsure: boolean },
-  ): StorageError {
-    const where = key === '' ? this.#where : `${this.#where}, ${key}`;
-    const error = asStorageError(failure, where, { ...outcome, hints: this.#parts.hints });
-    this.#health?.recordFailure(access, failure.trouble, error);
-    return error;
   }
 
   async #attempt<T>(request: Request, options: RequestOptions<T>, signal: AbortSignal, run: Send<T>): Promise<T> {

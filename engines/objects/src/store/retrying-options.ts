@@ -20,6 +20,8 @@ export interface RetryingOptions {
   readonly lasting?: boolean;
   /** For a put: the key is not unique. */
   readonly overwrites?: boolean;
+  /** A refusal is expected: it is not retried, and no failure of the request affects the instance's health. */
+  readonly mayBeRefused?: boolean;
   /** Called after each attempt that fails. */
   readonly attemptFailed?: () => void;
 }
