@@ -50,6 +50,8 @@ export interface SegmentRow {
   readonly base: number;
   /** -1 until sealed. */
   readonly end: number;
+  /** Until sealed, once a write or a read has failed: the offsets below this were acknowledged. */
+  readonly acknowledged?: number;
   readonly epoch: number;
   /** A merged segment's epochs, each with its first offset; absent when there is only `epoch`. */
   readonly epochs?: readonly EpochStart[];

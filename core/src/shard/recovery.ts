@@ -12,6 +12,7 @@ import { isStorageError, StorageError } from '../errors.ts';
 import { ShardState } from '../producer-state/shard-state.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { MAX_ABORTED } from '../transactions/aborted.ts';
+import { shortSegmentError } from './acknowledged-end.ts';
 import { type HeadRow, isUnsealed, liveSegments, type SegmentRow, SegmentStats } from './chain.ts';
 import { instanceOf, isUnconfigured, openSealed, remoteDiskOf, type ShardEnvironment } from './environment.ts';
 import { readableChunks, unlessDamaged } from './readable.ts';
@@ -196,7 +197,11 @@ async function seal(
   { epoch, acceptLoss, isDatedByRecords, endStates, short: truncated }: SettleContext,
 ): Promise<SegmentRow | undefined> {
   const request = { epoch, ...(acceptLoss && { acceptLoss }) };
-  const { end, checkpoint, mayBeShort = false } = await instance.engine.recover(row.id, request);
+  const { end, checkpoint, mayBeShort: isAbandoned = false } = await instance.engine.recover(row.id, request);
+  const { acknowledged = 0 } = row;
+  if (end < acknowledged && !acceptLoss && instance.capabilities.durability !== 'none')
+    throw shortSegmentError(row.id, end, acknowledged);
+  const mayBeShort = isAbandoned || end < acknowledged;
   if (mayBeShort) truncated.add(row.id);
   const reader = await instance.engine.openReader(row.id);
   try {
@@ -216,7 +221,7 @@ async function seal(
 
 /** The chain row of a segment that is sealed at `end`. */
 export function sealedRow(
-  row: SegmentRow,
+  { acknowledged: _, ...row }: SegmentRow,
   end: number,
   stats: SegmentStats,
   state: ShardState,

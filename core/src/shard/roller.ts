@@ -1,6 +1,7 @@
 import { sleep } from '../async/sleep.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import { StorageError } from '../errors.ts';
+import { recordAcknowledged } from './acknowledged-end.ts';
 import type { ChainRows } from './chain-rows.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import { instanceOf } from './environment.ts';
@@ -98,8 +99,10 @@ export class Roller {
       return;
     }
     if (open !== undefined && this.#log.open === open) {
+      // a node that is stopping does not wait for the recovery
+      if (this.#state.is('rolling')) await recordAcknowledged(this.#log, open);
       // sealing failed: recovery determines what was stored, as for any failed writer
-      this.#state.enter('recovering');
+      if (!this.#state.is('stopped')) this.#state.enter('recovering');
       return;
     }
     if (this.#loggedErrorCode !== failure.code)

@@ -1,6 +1,7 @@
 import { Backoff } from '../async/backoff.ts';
 import { sleep } from '../async/sleep.ts';
-import { StorageError } from '../errors.ts';
+import type { StorageError } from '../errors.ts';
+import { shortSegmentError, withAcknowledged } from './acknowledged-end.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import { asStorageError, needsOperator } from './failure.ts';
 import type { LogParts, PhaseHost } from './log-parts.ts';
@@ -65,7 +66,8 @@ export class WriterRecovery {
         await open.recorded;
         const epoch = this.#log.store.head.epoch + 1;
         const head = { epoch, owner: this.#log.environment.nodeId };
-        await this.#log.store.commit({ head, puts: [{ ...open.row, state: 'RECOVERING' }] });
+        const row = withAcknowledged(this.#log, { ...open.row, state: 'RECOVERING' });
+        await this.#log.store.commit({ head, puts: [row] });
         await this.#finishRecovery(open);
         return;
       } catch (error) {
@@ -92,13 +94,7 @@ export class WriterRecovery {
   async #finishRecovery(open: OpenSegment): Promise<void> {
     const { end } = await open.instance.engine.recover(open.row.id, { epoch: this.#log.epoch });
     if (end < this.#log.committed || this.#dispatcher.queue.isCutBy(end))
-      throw new StorageError(
-        'CORRUPT',
-        `recovered up to ${end}, but ${this.#log.committed} was acknowledged and appends are atomic`,
-        {
-          where: open.row.id,
-        },
-      );
+      throw shortSegmentError(open.row.id, end, this.#log.committed);
     const requeued = this.#dispatcher.recovered(end, open);
     this.#log.open = undefined;
     open.writer.close().catch(() => {}); // the writer has already failed

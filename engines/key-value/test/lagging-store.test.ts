@@ -1,0 +1,126 @@
+/** A shared store fails over to a replica that lacks the newest appends. */
+import { foundCluster } from '@robustmq/core';
+import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { expect, test } from 'vitest';
+import { Process } from '../../../core/test/sim/process.ts';
+import { batch, openNode, readAll, shardOf } from '../../../core/test/storage/harness.ts';
+import { drive, openOn } from './instance.ts';
+import { MemoryStore } from './memory-store.ts';
+
+const CORRUPT = { code: 'CORRUPT' };
+const STOPS = ['a clean stop', 'a kill'] as const;
+
+/** The topic has acknowledged `a` to `d`, and the store has only the first `kept` of them. */
+async function afterLoss({ kept = 2, durability = 'fsync', nodes = 1 } = {}) {
+  const [clock, store, meta, random] = [new VirtualClock(), new MemoryStore(), new MemoryMeta(), new SeededRandom(1)];
+  const run = (work) => drive(clock, work);
+  const running = new Map();
+  const start = async (nodeId: number) => {
+    const process = new Process();
+    const world = { clock: process.clock(clock, 0), random, meta };
+    const instance = await run(openOn(store, (call) => call(), { ...world, node: nodeId, durability }));
+    const engines = new Map([['test', instance]]);
+    const peers = (other) => running.get(other)?.storage;
+    const { storage } = await run(openNode({ ...world, nodeId, engines, peers, defaults: { engine: 'test' } }));
+    running.set(nodeId, { storage, process });
+  };
+  if (nodes > 1) await foundCluster(meta, { id: 'test', founder: 1, random });
+  for (let id = 1; id <= nodes; id++) await start(id);
+  await clock.advance(2000);
+  await run(running.get(1).storage.createTopic('t'));
+  await clock.advance(2000);
+  const owner = (): number => {
+    const [{ storage }] = running.values();
+    return storage.ownerOf(storage.topic('t'), 0).node;
+  };
+  const storage = () => running.get(owner()).storage;
+  const write = async (value: string) => (await run((await shardOf(storage(), 't')).append([batch([value])]))).base;
+  const copy = () => store.entries.map(([key, value]) => [key, value]);
+  const putBack = (entries) => store.entries.splice(0, store.entries.length, ...entries);
+  let replica = copy();
+  for (const value of 'abcd') if ((await write(value)) === kept - 1) replica = copy();
+  const primary = putBack(replica);
+  return {
+    write,
+    storage,
+    read: async () => await run(readAll(await shardOf(storage(), 't'))),
+    acceptLosses: () => run(storage().acceptLosses('t')),
+    restorePrimary: () => putBack(primary),
+    /** In a cluster, another node takes over. */
+    async restart(how: (typeof STOPS)[number]) {
+      const id = owner();
+      await clock.advance(1000);
+      if (how === 'a clean stop')
+        await run(
+          storage()
+            .drain()
+            .then(() => storage().close()),
+        );
+      running.get(id).process.kill();
+      running.delete(id);
+      if (nodes === 1) await start(id);
+      await clock.advance(60_000);
+    },
+  };
+}
+
+async function expectLossUntilAccepted(world, left = ['0:a', '1:b']): Promise<void> {
+  await expect(world.write('f')).rejects.toMatchObject({ hint: expect.stringContaining('--accept-loss') });
+  expect(world.storage().status().problems).toMatchObject([{ where: 't/0' }]);
+  await world.acceptLosses();
+  const base = await world.write('g');
+  expect(base).toBeGreaterThanOrEqual(4);
+  expect([await world.read(), world.storage().status().problems]).toEqual([[...left, `${base}:g`], []]);
+}
+
+test('accepting a loss in the running process does not reuse its offsets', async () => {
+  const world = await afterLoss();
+  await expect(world.write('e')).rejects.toMatchObject(CORRUPT);
+  await expectLossUntilAccepted(world);
+});
+
+test.each(STOPS.flatMap((how) => [1, 3].map((nodes) => [how, nodes] as const)))(
+  'a loss that a write has found outlasts %s, with %i nodes',
+  async (how, nodes) => {
+    const world = await afterLoss({ nodes });
+    await expect(world.write('e')).rejects.toMatchObject(CORRUPT);
+    await world.restart(how);
+    await world.restart(how);
+    await expectLossUntilAccepted(world);
+  },
+);
+
+test('a loss that only a read has found outlasts a kill', async () => {
+  const world = await afterLoss();
+  await expect(world.read()).rejects.toMatchObject(CORRUPT);
+  await world.restart('a kill');
+  await expectLossUntilAccepted(world);
+});
+
+test('a loss that only the stop has found outlasts it', async () => {
+  const world = await afterLoss();
+  await world.restart('a clean stop');
+  await expectLossUntilAccepted(world);
+});
+
+test('the loss of a whole segment outlasts a kill', async () => {
+  const world = await afterLoss({ kept: 0 });
+  await expect(world.write('e')).rejects.toThrow();
+  await world.restart('a kill');
+  await expectLossUntilAccepted(world, []);
+});
+
+test('the topic continues without a gap if the store gets its records back', async () => {
+  const world = await afterLoss();
+  await expect(world.write('e')).rejects.toMatchObject(CORRUPT);
+  world.restorePrimary();
+  await world.restart('a kill');
+  expect([await world.write('f'), await world.read()]).toEqual([4, ['0:a', '1:b', '2:c', '3:d', '4:f']]);
+});
+
+test('a store that is not durable leaves a gap at the next start, without an operator', async () => {
+  const world = await afterLoss({ durability: 'none' });
+  await expect(world.write('e')).rejects.toMatchObject(CORRUPT);
+  await world.restart('a kill');
+  expect(await world.write('f')).toBeGreaterThanOrEqual(4);
+});
