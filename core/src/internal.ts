@@ -100,6 +100,7 @@ export { type DatedMarker, openDirectoryMarker } from './fs/directory-marker.ts'
 export { LevelWrites, type LevelWritesOptions } from './fs/level-writes.ts';
 export { openFile } from './fs/open-file.ts';
 export { recordedEngine } from './guard/incarnation.ts';
+export type { UsageContext } from './guard/instance.ts';
 export { metaOfInstance, scopedMeta } from './guard/scoped-meta.ts';
 export { BILLED_GB } from './guard/storage-forecast.ts';
 export { ageOfBucket } from './layout/ages.ts';

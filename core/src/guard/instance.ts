@@ -4,7 +4,9 @@ import type { EngineContext, EngineDefinition, StorageEngine } from '../engine.t
 import { ENGINE_API_VERSION } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import { lockDirectory } from '../fs/directory-lock.ts';
+import { rowsOf } from '../meta/rows-of.ts';
 import { isSupportedVersion } from '../plugin/api-version.ts';
+import { CHAINS, segmentCodec } from '../shard/chain.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { EngineHealthTracker } from './engine-health-tracker.ts';
 import { type GuardOptions, guardEngine } from './guard.ts';
@@ -29,6 +31,12 @@ export interface OpenEngineInstance extends EngineInstance {
   close(): Promise<void>;
 }
 
+/** What core adds to the context of engines, for the libraries in this repository. */
+export interface UsageContext {
+  /** Whether no topic had a segment on the instance when this first answered. */
+  isUnused?(): Promise<boolean>;
+}
+
 const MIN_BATCH_BYTES = 1024 * 1024;
 
 /**
@@ -47,8 +55,10 @@ export async function openInstance(
   const health = new EngineHealthTracker(clock, (report) => {
     logger[report.status === 'ok' ? 'info' : 'warn']({ engine: instance, ...report }, 'engine health');
   });
-  const ctx: EngineContext = {
+  let isUnused: boolean | undefined;
+  const ctx: EngineContext & UsageContext = {
     ...options,
+    isUnused: async () => (isUnused ??= !(await hasSegments(meta, instance))),
     node,
     isGone: options.isGone ?? ((other) => isRemoved(meta, other)),
     registeredNodes: options.registeredNodes ?? (() => registeredNodes(meta)),
@@ -99,6 +109,14 @@ async function nameInMeta(
 ): Promise<string> {
   const founder = placement === 'node' ? await founderOf(meta) : undefined;
   return founder === undefined || founder === node ? instance : `${instance}@${node}`;
+}
+
+async function hasSegments(meta: EngineContext['meta'], instance: string): Promise<boolean> {
+  for await (const { key, value } of rowsOf(meta, CHAINS)) {
+    const row = segmentCodec.decode(value, key);
+    if (row.instance === instance && row.state !== 'LOST' && row.state !== 'DELETING') return true;
+  }
+  return false;
 }
 
 /** True when this core can use an engine that was written for contract `asked`. */

@@ -38,13 +38,18 @@ export class ConnectingEngine implements StorageEngine {
   #timer: Timer | undefined;
   #isClosed = false;
 
-  /** @throws only if the store answers in time, and is the wrong one or unreadable */
-  static async open(ctx: EngineContext, connector: Connector, incarnation: string): Promise<StorageEngine> {
+  /** @throws only if the store answers in time, with an error that `isFatal` */
+  static async open(
+    ctx: EngineContext,
+    connector: Connector,
+    incarnation: string,
+    isFatal: (error: unknown) => boolean,
+  ): Promise<StorageEngine> {
     const pending = new ConnectingEngine(ctx, connector, incarnation);
     const attempt = pending.#attempt();
     await settlesWithin(ctx.clock, OPEN_WAIT_MS, attempt);
     if (pending.#engine !== undefined) return pending.#engine;
-    if (isUnusableStore(pending.#failure)) throw pending.#failure;
+    if (isFatal(pending.#failure)) throw pending.#failure;
     pending.#report();
     void pending.#retryAfter(attempt);
     return pending;
@@ -127,10 +132,4 @@ export class ConnectingEngine implements StorageEngine {
     if (this.#engine === undefined) this.#ctx.health({ status: 'failed', detail: describeError(this.#failure) });
     else this.#ctx.health({ status: 'ok', detail: '' });
   }
-}
-
-function isUnusableStore(error: unknown): boolean {
-  return (
-    isStorageError(error) && ['INSTANCE_CHANGED', 'CORRUPT', 'FORMAT_TOO_NEW', 'INVALID_ARGUMENT'].includes(error.code)
-  );
 }

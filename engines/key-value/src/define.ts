@@ -115,7 +115,9 @@ export function defineKeyValueEngine<Config = Record<string, unknown>>(
         // before the store answers, so that a takeover waits for it
         await (incarnation === undefined ? client.dropLease() : client.requireLease(incarnation));
         await client.open(async () => await open(ctx), defaultLimits);
-        const table = await (shared ? SharedTable.open(ctx, client, incarnation) : LocalTable.open(ctx, client));
+        const table = await (shared
+          ? SharedTable.open(ctx, client, incarnation, durability !== 'none')
+          : LocalTable.open(ctx, client));
         return new KeyValueEngine(ctx, {
           client,
           table,

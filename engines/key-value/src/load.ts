@@ -1,4 +1,4 @@
-import { type Random, StorageError } from '@robustmq/core';
+import { isStorageError, type Random, StorageError } from '@robustmq/core';
 import {
   damagedError,
   decodeMarker,
@@ -14,13 +14,20 @@ import {
 import type { StoreClient } from './store-client.ts';
 import type { Reads } from './table.ts';
 
-/** Writes the medium row if the store is new. */
-export async function initialize(client: StoreClient, random: Random, isShared: boolean): Promise<void> {
+const CHANGED = 'the store was emptied or replaced';
+
+/** Writes the medium row if the store is empty. */
+export async function initialize(
+  client: StoreClient,
+  random: Random,
+  isShared: boolean,
+  incarnation?: string,
+): Promise<void> {
   if ((client.witness?.commits ?? 0) > 0) return;
   if ((await client.range({ gte: Buffer.of(0), lt: Buffer.of(255), limit: 1 })).length > 0) return;
   const medium: MediumRow = {
     format: FORMAT_WITHOUT_PARTS,
-    incarnation: random.uuid(),
+    incarnation: incarnation ?? random.uuid(),
     commits: 1,
     nextKey: 1,
     digest: 0,
@@ -44,9 +51,14 @@ export async function loadMedium(client: StoreClient, incarnation?: string): Pro
   return medium;
 }
 
+/** The lease uses the same code for a node that is a copy. */
+export function isChangedStore(error: unknown): boolean {
+  return isStorageError(error, 'INSTANCE_CHANGED') && error.message.includes(CHANGED);
+}
+
 function changedError(): StorageError {
-  return new StorageError('INSTANCE_CHANGED', 'the store was emptied or replaced', {
-    hint: 'Correct the settings; if the data is really gone, configure a new instance name, and give the old one up with `topic recover --accept-loss`',
+  return new StorageError('INSTANCE_CHANGED', CHANGED, {
+    hint: 'Correct the settings, or put the data back; if the data is really gone, configure a new instance name, and give the old one up with `topic recover --accept-loss`',
   });
 }
 

@@ -1,5 +1,6 @@
 import { type EngineContext, isStorageError, RetryingMeta, rowCodec, type StorageEngine } from '@robustmq/core';
 import { ConnectingEngine, type Connector } from './connecting-engine.ts';
+import { isChangedStore } from './load.ts';
 
 const IDENTITY_KEY = 'key-value/identity';
 const IDENTITY = rowCodec<{ readonly incarnation: string }>('K', 1, ({ incarnation }) => {
@@ -13,6 +14,10 @@ const IDENTITY = rowCodec<{ readonly incarnation: string }>('K', 1, ({ incarnati
  */
 export async function openShared(ctx: EngineContext, connector: Connector, isDurable: boolean): Promise<StorageEngine> {
   const meta = new RetryingMeta(ctx.meta, ctx.clock);
+  // a store that is damaged or the wrong one stops only its own topics
+  const isFatal = (error: unknown): boolean =>
+    isStorageError(error, 'INSTANCE_CHANGED', 'FORMAT_TOO_NEW', 'INVALID_ARGUMENT') &&
+    !(isDurable && isChangedStore(error));
   const giveUp = (): void => meta.close();
   ctx.signal.addEventListener('abort', giveUp);
   if (ctx.signal.aborted) giveUp();
@@ -21,7 +26,12 @@ export async function openShared(ctx: EngineContext, connector: Connector, isDur
       const known = await meta.get(IDENTITY_KEY);
       try {
         if (known !== undefined)
-          return await ConnectingEngine.open(ctx, connector, IDENTITY.decode(known.value, known.key).incarnation);
+          return await ConnectingEngine.open(
+            ctx,
+            connector,
+            IDENTITY.decode(known.value, known.key).incarnation,
+            isFatal,
+          );
       } catch (error) {
         if (isDurable || !isStorageError(error, 'INSTANCE_CHANGED')) throw error;
       }

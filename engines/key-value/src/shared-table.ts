@@ -1,6 +1,7 @@
 import { type EngineContext, StorageError, sleep } from '@robustmq/core';
+import type { UsageContext } from '@robustmq/core/internal';
 import { Draft, writerOf } from './draft.ts';
-import { initialize, loadEach, loadMarkers, loadMedium } from './load.ts';
+import { initialize, isChangedStore, loadEach, loadMarkers, loadMedium } from './load.ts';
 import {
   decodeRow,
   encodeRow,
@@ -26,9 +27,23 @@ export class SharedTable implements Table {
   readonly #client: StoreClient;
   readonly #lanes = new Map<number, Lane>();
 
-  static async open(ctx: EngineContext, client: StoreClient, incarnation?: string): Promise<Table> {
+  static async open(
+    ctx: EngineContext & UsageContext,
+    client: StoreClient,
+    incarnation: string | undefined,
+    isDurable: boolean,
+  ): Promise<Table> {
     if (incarnation === undefined) await initialize(client, ctx.random, true);
-    const table = new SharedTable(ctx, client, (await loadMedium(client, incarnation)).incarnation);
+    const medium = await loadMedium(client, incarnation).catch(async (error: unknown) => {
+      // in a cluster, other nodes may still use the previous store
+      if (!isChangedStore(error) || !isDurable || ctx.nodes !== undefined || (await ctx.isUnused?.()) !== true)
+        throw error;
+      await initialize(client, ctx.random, true, incarnation);
+      const fresh = await loadMedium(client, incarnation);
+      ctx.logger.warn({}, 'the store is empty; no topic had records there, so it is used as a new one');
+      return fresh;
+    });
+    const table = new SharedTable(ctx, client, medium.incarnation);
     await client.requireLease(table.incarnation);
     // a segment that this node's previous process was creating or deleting must not appear or vanish later
     await table.catalog.commit([], () => {});

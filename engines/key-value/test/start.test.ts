@@ -1,6 +1,7 @@
 import { sleep } from '@robustmq/core';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { expect, test, vi } from 'vitest';
+import { segmentCodec, segmentKey } from '../../../core/src/shard/chain.ts';
 import { batchAt, CREATE, drive, type Link, openOn } from './instance.ts';
 import { MemoryStore } from './memory-store.ts';
 
@@ -22,6 +23,13 @@ async function used(durability: 'fsync' | 'none' = 'fsync') {
   const first = (await start(direct)).engine;
   await (await first.create('a', CREATE)).append([batchAt(0)], { base: 0 });
   return { clock, store, network, world, start, first };
+}
+
+/** Makes the segment part of a topic. */
+function addToChain(meta: MemoryMeta): Promise<unknown> {
+  const numbers = { seq: 1, base: 0, end: 1, epoch: 1, bytes: 0, minTs: 0, maxTs: 0, appendMaxTs: 0, crc: 0 };
+  const value = segmentCodec.encode({ ...numbers, id: 'a', instance: 'test', incarnation: '', state: 'SEALED' });
+  return meta.commit({ id: 'chain', puts: [{ key: segmentKey('topic', 0, 1), value }] });
 }
 
 test.each<[string, Link, string]>([
@@ -50,15 +58,17 @@ test("the cluster's first open fails with the store's error", async () => {
   await expect(start(down, { meta: new MemoryMeta() })).rejects.toThrow('refused');
 });
 
-test.each(['wiped', 'different'])('a %s store is refused before and after the start', async (kind) => {
-  const { clock, store, start, first } = await used();
+test.each(['wiped', 'different'])('a %s store fails only its instance, before and after the start', async (kind) => {
+  const { clock, store, start, first, world } = await used();
+  await addToChain(world.meta);
   const original = store.entries.splice(0);
   if (kind === 'different') await start(direct, { meta: new MemoryMeta() });
   const batch = vi.spyOn(store, 'batch');
   const late = await start(down);
-  await expect(start(direct)).rejects.toMatchObject(CHANGED);
+  const early = await start(direct);
+  expect(early.health).toEqual({ status: 'failed', detail: expect.stringContaining('emptied or replaced') });
   await clock.advance(3000);
-  for (const engine of [first, late.engine]) {
+  for (const engine of [first, early.engine, late.engine]) {
     await expect(engine.list(ALL)).rejects.toMatchObject(CHANGED);
     await expect(engine.openReader('b')).rejects.toMatchObject(CHANGED);
   }
@@ -67,6 +77,22 @@ test.each(['wiped', 'different'])('a %s store is refused before and after the st
   store.entries.splice(0, store.entries.length, ...original);
   await clock.advance(3000);
   expect(await late.engine.list(ALL)).toEqual(['a']);
+});
+
+test('a standalone node uses an empty store as a new one if no topic has a segment there', async () => {
+  const { store, start, first } = await used();
+  store.entries.length = 0;
+  expect((await start(direct, { nodes: {} })).health.status).toBe('failed');
+  expect(store.entries).toEqual([]);
+  const { engine, health } = await start(direct);
+  await engine.create('b', CREATE);
+  expect([engine.incarnation, health.status, await engine.list(ALL)]).toEqual([first.incarnation, 'ok', ['b']]);
+});
+
+test('a store with a damaged identity fails only its instance', async () => {
+  const { store, start } = await used();
+  await store.batch([{ type: 'put', key: Buffer.from('m'), value: Buffer.from('garbage') }]);
+  expect((await start(direct)).health).toEqual({ status: 'failed', detail: expect.stringContaining('CORRUPT') });
 });
 
 test('a wiped store that is not durable gets a new incarnation', async () => {
