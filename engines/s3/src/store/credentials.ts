@@ -34,11 +34,13 @@ export async function credentialsOf(
   const configured = configuredCredentials(settings);
   if (configured !== undefined) return async () => configuredCredentials(current()) ?? configured;
   const { fromIni, fromNodeProviderChain } = await import('@aws-sdk/credential-providers');
+  // STS is asked in the bucket's region, unless AWS_REGION or a role's profile names one. In `clientConfig`, the region
+  // would also replace that of an SSO session.
+  const hasRegion = settings.regionFromEnvironment !== true && !process.env.AWS_REGION;
+  const options = { ...PROVIDER_OPTIONS, ...(hasRegion && { parentClientConfig: { region: settings.region } }) };
   // create a new provider each time, because the library caches its result
   return autoRenewing(clock, () =>
-    profile === undefined
-      ? fromNodeProviderChain({ ...PROVIDER_OPTIONS })()
-      : fromIni({ ...PROVIDER_OPTIONS, profile })(),
+    profile === undefined ? fromNodeProviderChain({ ...options })() : fromIni({ ...options, profile })(),
   );
 }
 

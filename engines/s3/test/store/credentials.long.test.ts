@@ -183,6 +183,28 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
   };
   const advanceNearlyAnHour = (clock: VirtualClock): Promise<void> => clock.advance(56 * 60_000);
 
+  test.each([
+    ["the bucket's region", undefined, 'eu-central-1'],
+    ['AWS_REGION, if that is set', 'eu-west-1', 'eu-west-1'],
+  ])('assumes a role in %s', (_, fromEnvironment, expected) =>
+    inFolder((folder) =>
+      withRole(
+        () =>
+          '<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>role</AccessKeyId><SecretAccessKey>x</SecretAccessKey><SessionToken>t</SessionToken></Credentials></AssumeRoleResult></AssumeRoleResponse>',
+        async (url, requests) => {
+          vi.stubEnv('AWS_ENDPOINT_URL_STS', url);
+          vi.stubEnv('AWS_REGION', fromEnvironment);
+          const source = '[source]\naws_access_key_id = key\naws_secret_access_key = x\n';
+          const role = '[default]\nrole_arn = arn:aws:iam::111122223333:role/broker\nsource_profile = source\n';
+          await writeFile(join(folder, 'credentials'), source + role);
+          const [headers] = await signedHeaders({ region: 'eu-central-1', regionFromEnvironment: false });
+          expect(headers).toMatchObject(signedBy('role', 't'));
+          expect(requests[0]?.headers.authorization).toContain(`/${expected}/sts/`);
+        },
+      ),
+    ),
+  );
+
   test("signs with a container role's credentials, and renews them before they expire", () =>
     inFolder(() =>
       withRole(
