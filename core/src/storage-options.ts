@@ -115,6 +115,7 @@ export interface StorageProblem {
     | 'ENGINE_UNHEALTHY'
     | 'LOOP_STUCK'
     | 'MAINTENANCE_BEHIND'
+    | 'STORE_AT_RISK'
     | 'ARCHIVE_OVERDUE'
     | 'CLOCKS_DIFFER'
     | 'RULES_DIFFER'

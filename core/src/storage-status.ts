@@ -64,6 +64,8 @@ export function storageStatus(parts: StatusParts): StorageStatus {
         where: instance,
         detail: health.detail,
       });
+  for (const { instance, health } of engines)
+    for (const detail of health.warnings ?? []) warnings.push({ code: 'STORE_AT_RISK', where: instance, detail });
   const loops = parts.loops.map((loop) => ({
     name: loop.name,
     lastProgressMs: loop.sinceProgressMs,

@@ -81,7 +81,7 @@ describe('A node whose store cannot be used', () => {
 });
 
 test(
-  'A node does not start if the store location was changed or emptied',
+  'A node serves its other topics if the store location was changed or emptied',
   () => expectStoreChangeDetected(lake({ prefix: 'another/' }), lake()),
   60_000,
 );

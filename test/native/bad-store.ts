@@ -116,13 +116,18 @@ export async function expectStartRefused(lake: EngineSettings, code: string, hin
   });
 }
 
-/** Asserts that a different or emptied store is not mistaken for the previous one. */
+/** Asserts that a different or emptied store stops only its own topics. */
 export async function expectStoreChangeDetected(other: EngineSettings, before: EngineSettings): Promise<void> {
   await inFolder(async (cwd) => {
     await configure(cwd, before);
     await whileRunning(cwd, async (node) => void (await (await shardOf(node, 'lake')).append([batch('a')])));
     await configure(cwd, other);
-    await expect(startIn(cwd, silentLogger)).rejects.toMatchObject({ code: 'INSTANCE_CHANGED' });
+    await whileRunning(cwd, async (node) => {
+      await expect((await shardOf(node, 'lake')).append([batch('b')])).rejects.toMatchObject({
+        code: 'INSTANCE_CHANGED',
+      });
+      await (await shardOf(node, 'local')).append([batch('b')]);
+    });
   });
 }
 

@@ -220,10 +220,10 @@ describe('A node with invalid settings does not start', () => {
     ['the certificate file does not exist', { caFile: 'no-such.pem' }, /no-such\.pem cannot be read/],
     ['the authorize module does not exist', { authorize: './no-such.js' }, /there is no file .*no-such\.js/],
   ])('because %s', (_, own, hint) => expectStartRefused(lake(own), 'CONFIG_VALUE', hint));
-
-  test('because the directory was changed or emptied', () =>
-    expectStoreChangeDetected(lake({ path: '/another' }), lake()));
 });
+
+test('A node serves its other topics if the directory was changed or emptied', () =>
+  expectStoreChangeDetected(lake({ path: '/another' }), lake()));
 
 describe('Every archive subcommand reports the error with a hint and exits, on an HDFS', () => {
   test.each([

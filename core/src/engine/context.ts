@@ -88,4 +88,6 @@ export interface EngineHealth {
    * then fails `/livez` and exits. Never set it for a cause outside the process, such as a store or a disk.
    */
   readonly needsRestart?: boolean;
+  /** What puts the instance's data at risk, even if it works now. `status` shows each as STORE_AT_RISK. */
+  readonly warnings?: readonly string[];
 }

@@ -22,8 +22,13 @@ export class EngineHealthTracker {
     this.#log = log;
   }
 
-  report({ status, detail, needsRestart }: EngineHealth): void {
-    this.last = { status, detail, ...(status === 'failed' && needsRestart === true && { needsRestart }) };
+  report({ status, detail, needsRestart, warnings }: EngineHealth): void {
+    this.last = {
+      status,
+      detail,
+      ...(status === 'failed' && needsRestart === true && { needsRestart }),
+      ...(Array.isArray(warnings) && { warnings }),
+    };
     for (const listener of this.#listeners) listener(this.last);
     if (status !== this.#logged.status) {
       this.close();

@@ -26,6 +26,7 @@ import { MANIFEST_PREFIX, MARKER_OBJECT, manifestObject, ObjectNames, SCHEMAS_OB
 import { leasedStore } from './lease.ts';
 import { type ListedLog, type LogScan, scanLogs } from './log/log-scan.ts';
 import { adoptRuns, isRunsPlace, openRuns } from './log/restored-runs.ts';
+import { MARKER_BYTES, markerAfterRestore, uidOfMarker } from './marker.ts';
 import {
   ADOPTED_SESSION_NAME,
   checkpointKey,
@@ -45,7 +46,6 @@ import type { ObjectSettings } from './settings.ts';
 import { storeErrorKindOf } from './store/advice.ts';
 import type { ListedObject, ObjectInfo } from './store/port.ts';
 import type { RetryingStore } from './store/retrying.ts';
-import { MARKER_BYTES, markerAfterRestore, uidOfMarker } from './store-ownership.ts';
 
 const INDEX_CACHE_FRACTION = 1 / 8;
 /** Matches objects that hold segment data: images, and appended data that has no image yet. */

@@ -27,6 +27,11 @@ export interface ObjectBackend {
    * @param root the prefix of all of this cluster's keys
    */
   readonly warning?: (root?: string) => Promise<string | undefined>;
+  /**
+   * Returns the name of a rule of the store that deletes objects in any of these folders by age or date.
+   * @throws StoreError if it cannot tell
+   */
+  readonly expiryRule?: (folders: readonly string[]) => Promise<string | undefined>;
   /** Advice for the operator by kind of error, where the general advice is not enough. */
   readonly hints: Hints;
 }

@@ -47,6 +47,8 @@ export interface EngineParts {
   readonly log: LogWriter;
   readonly window: Window;
   readonly ownership: StoreOwnership;
+  /** Called periodically. Never rejects. */
+  readonly checkRules: () => Promise<void>;
   readonly health: { readonly isFull: boolean };
   readonly tables: TableFiles;
   readonly leaseStore: RetryingStore | undefined;
@@ -69,8 +71,6 @@ export class ObjectEngine implements StorageEngine {
   readonly #segments: Segments;
   readonly #writers = new Map<string, ObjectWriter>();
   #closed = false;
-  /** The sum of the writers' committed offsets at the last ownership check. */
-  #writtenAtLastCheck = 0;
 
   constructor(parts: EngineParts) {
     this.incarnation = parts.incarnation;
@@ -96,7 +96,7 @@ export class ObjectEngine implements StorageEngine {
   }
 
   async create(id: string, { base, epoch, state, label }: CreateOptions): Promise<SegmentWriter> {
-    await this.#parts.ownership.writable();
+    await this.#parts.ownership.acceptsSegment();
     const { random, session } = this.#environment;
     const uid = random.uuid();
     const row: SegmentRow = {
@@ -169,7 +169,7 @@ export class ObjectEngine implements StorageEngine {
   }
 
   async ingest(id: string, options: IngestOptions, batches: AsyncIterable<Uint8Array>): Promise<IngestResult> {
-    await this.#parts.ownership.writable();
+    await this.#parts.ownership.acceptsSegment();
     return await ingest(this.#parts, id, options, batches);
   }
 
@@ -218,12 +218,8 @@ export class ObjectEngine implements StorageEngine {
   async #maintain({ requestBudget, signal, unfinished, eraseWithinMs = 0 }: MaintainOptions): Promise<void> {
     const { ownership, compaction, sweeper } = this.#parts;
     await ownership.confirmed();
-    // Poll ownership only if something was written, so that an idle instance makes no requests. Ownership is checked
-    // before every deletion anyway.
-    let written = 0;
-    for (const writer of this.#writers.values()) written += writer.offsets().committed;
-    if (written !== this.#writtenAtLastCheck) await ownership.poll();
-    this.#writtenAtLastCheck = written;
+    await this.#parts.checkRules();
+    await ownership.poll();
     await ownership.writable();
     if (signal.aborted) return;
     sweeper.sparesOthers = this.#parts.health.isFull ? undefined : ownership.sparedWithin(eraseWithinMs / 4);
@@ -250,7 +246,7 @@ export class ObjectEngine implements StorageEngine {
     await Promise.all(this.#parts.growing.map((file) => file.end()));
   }
 
-  /** Called when another cluster has taken over the store. Writes in progress fail and are not acknowledged. */
+  /** Called when the store turns out to be another cluster's, or the wrong one. Writes in progress fail and are not acknowledged. */
   lost(error: StorageError): void {
     for (const writer of [...this.#writers.values()]) writer.fail(error);
   }

@@ -10,6 +10,7 @@ const BY_SEVERITY: readonly EngineHealth['status'][] = ['failed', 'full', 'press
 export class HealthAggregator {
   readonly #report: (health: EngineHealth) => void;
   readonly #parts = new Map<string, EngineHealth>();
+  readonly #warnings = new Map<string, string>();
   #last = HEALTHY;
 
   constructor(report: (health: EngineHealth) => void) {
@@ -27,7 +28,20 @@ export class HealthAggregator {
     const worst = BY_SEVERITY.flatMap((status) => all.find((one) => one.status === status) ?? []).at(0) ?? HEALTHY;
     if (worst.status === this.#last.status && worst.detail === this.#last.detail) return;
     this.#last = worst;
-    this.#report(worst);
+    this.#send();
+  }
+
+  /** Sets or clears the warning of `part`. @returns whether it has changed */
+  warn(part: string, warning: string | undefined): boolean {
+    if (this.#warnings.get(part) === warning) return false;
+    if (warning === undefined) this.#warnings.delete(part);
+    else this.#warnings.set(part, warning);
+    this.#send();
+    return true;
+  }
+
+  #send(): void {
+    this.#report({ ...this.#last, ...(this.#warnings.size > 0 && { warnings: [...this.#warnings.values()] }) });
   }
 }
 

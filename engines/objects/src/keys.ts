@@ -15,6 +15,7 @@ import { createHash } from 'node:crypto';
  *     schemas                                           a copy of the schema registry
  *     medium                                            the ownership marker
  *     lease/<marker>-generation-<slot>, -claim-<n>      tell the owner from its copies and backups
+ *     medium-<uid>                                      identifies the store in which a missing marker was replaced
  */
 export class ObjectNames {
   /** The prefix of all of this cluster's keys in the bucket. */

@@ -4,6 +4,7 @@ import type { ObjectBackend } from './backend.ts';
 import { Compaction } from './compaction.ts';
 import { ObjectEngine } from './engine.ts';
 import type { Environment } from './environment.ts';
+import { expiryCheck } from './expiry-check.ts';
 import { HealthAggregator } from './health-aggregator.ts';
 import { openImage } from './image/image-reader.ts';
 import { IndexCache } from './image/index-cache.ts';
@@ -23,6 +24,7 @@ import { GrowingFile } from './log/growing-file.ts';
 import { LogFile, LogObjects } from './log/log-target.ts';
 import { LogWriter } from './log/log-writer.ts';
 import { Window } from './log/window.ts';
+import { clusterOf } from './marker.ts';
 import { beginSession, type WriterSession } from './meta/writer-session.ts';
 import { ObjectTable } from './objects.ts';
 import { PackFiles } from './pack-files.ts';
@@ -39,9 +41,9 @@ import { Meter } from './store/meter.ts';
 import { isFileStore, type ObjectStore, StoreError } from './store/port.ts';
 import { PROBE_REQUESTS, probeConditionalCreates } from './store/probe.ts';
 import { RetryingStore } from './store/retrying.ts';
-import { clusterOf, StoreOwnership } from './store-ownership.ts';
+import { StoreOwnership } from './store-ownership.ts';
 import { Sweeper } from './sweeper.ts';
-import { TableFiles } from './table-files.ts';
+import { TableFiles, tablesFolder } from './table-files.ts';
 
 /** The fraction of the cache's memory that is used for image indexes. */
 const INDEX_CACHE_FRACTION = 1 / 8;
@@ -117,6 +119,9 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       health.update('lease', error);
       lost(error);
     };
+    const warnAbout = (part: string) => (warning: string | undefined) => {
+      if (health.warn(part, warning) && warning !== undefined) logger.warn({}, warning);
+    };
     const ownership = new StoreOwnership({
       meta,
       store,
@@ -125,6 +130,9 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       random,
       place: backend.place,
       retryTimeoutMs: settings.patienceMs,
+      // a twentieth of the budget
+      minIdleCheckMs: (20 * 3_600_000) / (settings.requestBudget.getsPerHour ?? Number.POSITIVE_INFINITY),
+      onWarning: warnAbout('marker'),
       openLease: (id) =>
         leaseStore && storeLeases.open(leasedStore({ ...shared, store: leaseStore, names, id, lost: leaseLost })),
       onUnwritable: (error) => health.update('first write', error),
@@ -238,6 +246,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       growing: growingFiles,
       mayWrite: () => health.update('session', undefined),
     });
+    const folders = [names.root, `${settings.prefix}snapshots/`, `${tablesFolder(settings)}/`];
     const engine: ObjectEngine = new ObjectEngine({
       incarnation: cluster,
       environment,
@@ -246,6 +255,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       compaction,
       window,
       ownership,
+      checkRules: expiryCheck(backend, folders, { clock, warn: warnAbout('expiry') }),
       health,
       tables,
       leaseStore,

@@ -1,6 +1,6 @@
 import { type EngineContext, type EngineHealth, noopMetrics, type StorageError, silentLogger } from '@robustmq/core';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { memberClock } from '../../../core/test/cluster/member-clock.ts';
 import type { ObjectBackend } from '../src/backend.ts';
 import { DEAD_PREFIX } from '../src/meta/rows.ts';
@@ -10,7 +10,7 @@ import { type CallOptions, StoreError } from '../src/store/port.ts';
 import { PROBE_REQUESTS } from '../src/store/probe.ts';
 import { batch } from './batches.ts';
 import { backendOf, fileBackendOf } from './support/backend.ts';
-import { Bucket, type BucketOptions } from './support/bucket.ts';
+import { Bucket, type BucketOptions, errorResponse } from './support/bucket.ts';
 import { MemoryFiles } from './support/memory-files.ts';
 import { MemoryStore, type MemoryStoreOptions } from './support/memory-store.ts';
 import { settingsOf } from './support/settings.ts';
@@ -179,7 +179,7 @@ test.each(['no-bucket', 'wrong-region', 'refused', 'denied'] as const)(
   },
 );
 
-test('a missing bucket is created if the settings allow it, but never if it has held data', async () => {
+test('a missing bucket is created if the settings allow it, but never if it holds segments', async () => {
   let made = 0;
   const { bucket, health, clock, open } = worldOn((options) => {
     const store = new MemoryStore(options);
@@ -193,8 +193,13 @@ test('a missing bucket is created if the settings allow it, but never if it has 
   await (await open()).close();
   expect(made).toBe(1);
   bucket.trouble = 'no-bucket';
+  const engine = await advanceUntilSettled(clock, open());
+  await engine.create('a-1', CREATE_OPTIONS);
+  await engine.close();
+  expect(made).toBe(2);
+  bucket.trouble = 'no-bucket';
   await (await advanceUntilSettled(clock, open())).close();
-  expect(made).toBe(1);
+  expect(made).toBe(2);
   expect(health.at(-1)?.status).toBe('failed');
 });
 
@@ -312,6 +317,55 @@ test('one wrong clock does not end the grace period of orphans', async () => {
   expect(await unsweptSessions()).toBe(1);
   othersFollow();
   expect(await unsweptSessions()).toBe(0);
+  await engine.close();
+});
+
+test('a marker that the store hides once causes neither an error nor a warning', async () => {
+  const { clock, store, health, open } = world();
+  await (await open()).close();
+  vi.spyOn(store, 'getTail').mockRejectedValueOnce(errorResponse('not-found', 'NoSuchKey', 404));
+  await (await advanceUntilSettled(clock, open())).close();
+  expect(health).toEqual([]);
+});
+
+test('a node whose new marker stays hidden for minutes starts, names the wait, and recovers', async () => {
+  const { clock, store, health, open } = world();
+  const hidden = vi.spyOn(store, 'getTail').mockRejectedValue(errorResponse('not-found', 'NoSuchKey', 404));
+  const engine = await advanceUntilSettled(clock, open());
+  await clock.advance(600_000);
+  expect(health.at(-1)).toMatchObject({ status: 'failed', detail: expect.stringContaining('15 minutes') });
+  hidden.mockRestore();
+  await clock.advance(10_000);
+  expect(health.at(-1)).toEqual({ status: 'ok', detail: '' });
+  await engine.close();
+});
+
+test('of two nodes with different buckets, only the first to add a segment can store any', async () => {
+  const { clock, ctx, open } = world();
+  const other = world();
+  const first = await open(1);
+  const second = await advanceUntilSettled(clock, openObjects({ ...ctx, node: 2 }, other.backend));
+  await advanceUntilSettled(clock, first.create('a-1', CREATE_OPTIONS));
+  expect(await advanceUntilSettled(clock, codeOf(second.create('a-2', CREATE_OPTIONS)))).toBe('INSTANCE_CHANGED');
+  await advanceUntilSettled(clock, first.create('a-3', CREATE_OPTIONS));
+  await Promise.all([first.close(), second.close()]);
+});
+
+test('an expiry rule is a warning within an hour, also while the rules cannot be read, until it is removed', async () => {
+  const { clock, ctx, backend, health, hurry } = world();
+  const expiryRule = vi.fn(async (): Promise<string | undefined> => undefined);
+  const engine = await openObjects(ctx, { ...backend, expiryRule });
+  const warningsAfter = async (ms: number): Promise<unknown> => {
+    await clock.advance(ms);
+    await engine.maintain?.({ requestBudget: 10, signal: hurry.signal });
+    return health.at(-1)?.warnings;
+  };
+  expect([await warningsAfter(0), await warningsAfter(60_000)]).toEqual([undefined, undefined]);
+  expect(expiryRule.mock.calls).toEqual([[[`${engine.incarnation}/`, 'snapshots/', 'tables/']]]);
+  expiryRule.mockResolvedValueOnce('old').mockRejectedValueOnce(errorResponse('denied', 'AccessDenied', 403));
+  for (let hour = 0; hour < 2; hour++)
+    expect(await warningsAfter(3_600_001)).toEqual([expect.stringContaining('"old"')]);
+  expect([await warningsAfter(3_600_001), health.at(-1)?.status]).toEqual([undefined, 'ok']);
   await engine.close();
 });
 

@@ -1,7 +1,7 @@
 import type { Clock } from '@robustmq/core';
 import { type Hints, type ObjectBackend, StoreError } from '@robustmq/engine-objects';
 import type { S3Settings } from './settings.ts';
-import { deletesOldVersions } from './store/lifecycle.ts';
+import { deletesOldVersions, findExpiry } from './store/lifecycle.ts';
 import { regionsOf } from './store/region.ts';
 import type { S3Store } from './store/s3-store.ts';
 import { openStore } from './store/store.ts';
@@ -20,22 +20,31 @@ export async function backendOf(
     place: { noun: 'bucket', settings: 'endpoint, bucket and prefix' },
     hints: hintsOf(settings),
     // any other prefix also covers keys of the bucket's other users
-    warning: (root = settings.prefix) => warningOf(store, settings.prefix.endsWith('/') ? settings.prefix : root),
+    warning: (root = settings.prefix) =>
+      warningOf(store, settings.prefix.endsWith('/') ? settings.prefix : root, settings),
+    expiryRule: (folders) =>
+      store.lifecycle().then(
+        (rules) => findExpiry(rules, folders, settings.tags)?.id,
+        (error: unknown) => {
+          if (error instanceof StoreError && error.trouble === 'not-found') return undefined;
+          throw error;
+        },
+      ),
     ...(settings.createBucket ? { createPlace: () => store.createBucket() } : {}),
   };
 }
 
 /** Warns about a versioned bucket, where deleting an object frees no space. */
-async function warningOf(store: S3Store, prefix: string): Promise<string | undefined> {
+async function warningOf(store: S3Store, prefix: string, { tags }: S3Settings): Promise<string | undefined> {
   if (!store.keepsVersions) return undefined;
   const rules = await store.lifecycle().catch((error: unknown) => {
     if (error instanceof StoreError) return error;
     throw error;
   });
-  const wanted = `a lifecycle rule for the prefix ${prefix} with NoncurrentVersionExpiration`;
+  const wanted = `a lifecycle rule for the prefix ${prefix} with NoncurrentVersionExpiration, and without NewerNoncurrentVersions or a filter by tag or size`;
   if (rules instanceof StoreError && rules.trouble !== 'not-found')
     return `The bucket keeps old versions: deleted objects are still billed without ${wanted}, and the lifecycle rules cannot be read (s3:GetLifecycleConfiguration): ${rules.message}`;
-  if (!(rules instanceof StoreError) && deletesOldVersions(rules, prefix)) return undefined;
+  if (!(rules instanceof StoreError) && deletesOldVersions(rules, prefix, tags)) return undefined;
   return `The bucket keeps old versions, so deleted objects are still billed: add ${wanted}`;
 }
 

@@ -78,7 +78,7 @@ export const SETTINGS_SCHEMA: JsonSchema = {
     },
     kmsKeyId: text("Key for aws:kms; defaults to the account's default key"),
     storageClass: text(
-      'Storage class of sealed segments, such as STANDARD_IA or GLACIER_IR; all other objects use the standard class',
+      'Storage class of sealed segments, such as STANDARD_IA or GLACIER_IR; all other objects then use STANDARD. If it is not set, all objects get the default class of the bucket',
     ),
     tags: {
       type: 'object',
@@ -133,4 +133,15 @@ const RESTORE_REQUIRED_CLASSES: ReadonlySet<string> = new Set(['GLACIER', 'DEEP_
 
 function misconfigured(message: string, hint: string): StorageError {
   return new StorageError('STORE_MISCONFIGURED', message, { hint });
+}
+
+/**
+ * Short-lived objects name the standard class, because Google Cloud Storage would use the bucket's default. A bucket
+ * of one of these kinds has no other class.
+ */
+const ONLY_CLASSES = /^(OUTPOSTS|SNOW|EXPRESS_ONEZONE|FSX_\w+)$/;
+
+/** @returns undefined for the bucket's default class */
+export function storageClassOf({ storageClass }: S3Settings, isLasting = false): string | undefined {
+  return isLasting || storageClass === undefined || ONLY_CLASSES.test(storageClass) ? storageClass : 'STANDARD';
 }

@@ -71,6 +71,10 @@ async function archive(engine, id) {
   );
 }
 
+function tag(team) {
+  return `<Tag><Key>team</Key><Value>${team}</Value></Tag>`;
+}
+
 async function firstReadBytes(engine, id) {
   const reader = await engine.openReader(id);
   try {
@@ -89,12 +93,41 @@ describe.each(['aws', 'minio'])('On a bucket that behaves as S3 documents, the %
     expect(health.at(-1)?.status ?? 'ok').toBe('ok');
   });
 
-  test('applies the configured storage class only to sealed segments', async () => {
-    const { open, http } = await world(client, new AwsRules(), { storageClass: 'STANDARD_IA' });
+  test.each([
+    ['ARCHIVE', 'STANDARD'],
+    ['OUTPOSTS', 'OUTPOSTS'],
+    [undefined, undefined],
+  ])('names the storage class %s for sealed segments, and %s for all other objects', async (storageClass, other) => {
+    const { open, http } = await world(client, new AwsRules(), storageClass && { storageClass });
     await writeAndArchive(await open());
-    const withStorageClass = http.requests.filter(({ headers }) => headers['x-amz-storage-class'] !== undefined);
-    expect(withStorageClass.length).toBeGreaterThan(0);
-    expect(withStorageClass.filter(({ key }) => !key.includes('/seg/'))).toEqual([]);
+    const created = http.requests.filter(({ headers }) => headers['x-amz-meta-uid'] !== undefined);
+    const classes = created.map(({ key, headers }) => `${key.includes('/seg/')} ${headers['x-amz-storage-class']}`);
+    expect(new Set(classes)).toEqual(new Set([`true ${storageClass}`, `false ${other}`]));
+  });
+
+  test('warns of a rule that expires any of its objects', async () => {
+    const days = '<Expiration><Days>30</Days></Expiration>';
+    const rule = (filter, action = days, status = 'Enabled') =>
+      `<Rule><ID>old</ID><Status>${status}</Status><Filter>${filter}</Filter>${action}</Rule>`;
+    for (const [lifecycle, isWarned] of [
+      [undefined, false],
+      [rule(''), true],
+      [rule('<Prefix>rob</Prefix>', '<Expiration><Date>2040-01-01T00:00:00Z</Date></Expiration>'), true],
+      [rule('<Prefix>robust/snapshots/</Prefix>'), true],
+      [rule('<Prefix>robust/tables/orders/</Prefix>'), true],
+      [rule('<ObjectSizeLessThan>100</ObjectSizeLessThan>'), true],
+      [rule(`<And><Prefix>robust/</Prefix>${tag('data')}</And>`), true],
+      [rule(tag('web')), false],
+      [rule('<Prefix>robust/logs/</Prefix>'), false],
+      [rule('', days, 'Disabled'), false],
+      [rule('', '<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>'), false],
+      [rule('', '<Transition><Days>30</Days><StorageClass>STANDARD_IA</StorageClass></Transition>'), false],
+    ]) {
+      const settings = { prefix: 'robust/', tags: { team: 'data' } };
+      const { open, health, ctx } = await world(client, new AwsRules({ lifecycle }), settings);
+      await (await open()).maintain({ requestBudget: 10, signal: ctx.signal });
+      expect(health.at(-1)?.warnings, lifecycle).toEqual(isWarned ? [expect.stringContaining('"old"')] : undefined);
+    }
   });
 
   test('reports objects archived by a lifecycle rule, still starts, and reads them once restored', async () => {
@@ -116,8 +149,9 @@ describe.each(['aws', 'minio'])('On a bucket that behaves as S3 documents, the %
   });
 
   test('warns when a versioned bucket never expires old versions', async () => {
-    const rule = (prefix) =>
-      `<Rule><Filter><Prefix>${prefix}</Prefix></Filter><Status>Enabled</Status><NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration></Rule>`;
+    const rule = (prefix, { filter = '', keep = '' } = {}) =>
+      `<Rule><Filter><And><Prefix>${prefix}</Prefix>${filter}</And></Filter><Status>Enabled</Status><NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays>${keep}</NoncurrentVersionExpiration></Rule>`;
+    const versioned = (more) => ({ keepsVersions: true, lifecycle: rule('', more) });
     for (const [options, isWarned] of [
       [{}, false],
       [{ hasVersionIdOnPut: true }, false],
@@ -126,8 +160,13 @@ describe.each(['aws', 'minio'])('On a bucket that behaves as S3 documents, the %
       [{ keepsVersions: true, lifecycle: rule('another/') }, true],
       [{ keepsVersions: true, lifecycle: rule('') }, false],
       [{ keepsVersions: true, lifecycle: rule('robust/') }, false],
+      [versioned({ keep: '<NewerNoncurrentVersions>3</NewerNoncurrentVersions>' }), true],
+      [versioned({ filter: '<ObjectSizeGreaterThan>1024</ObjectSizeGreaterThan>' }), true],
+      [versioned({ filter: tag('web') }), true],
+      [versioned({ filter: tag('data') }), false],
     ]) {
-      const { open, warnings } = await world(client, new AwsRules(options), { prefix: 'robust/' });
+      const settings = { prefix: 'robust/', tags: { team: 'data' } };
+      const { open, warnings } = await world(client, new AwsRules(options), settings);
       await open();
       expect(warnings, JSON.stringify(options)).toHaveLength(isWarned ? 1 : 0);
     }

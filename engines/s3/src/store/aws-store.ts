@@ -14,7 +14,7 @@ import {
   toSingleBuffer,
   withDeadline,
 } from '@robustmq/engine-objects';
-import type { S3Settings } from '../settings.ts';
+import { type S3Settings, storageClassOf } from '../settings.ts';
 import { BucketTraits } from './bucket-traits.ts';
 import { DEFAULT_REGION, headOrAbsent, ignoreAlreadyOwned, ignoreNotFound, noResult, storeError } from './classify.ts';
 import { consume } from './consume.ts';
@@ -222,11 +222,21 @@ class AwsStore implements S3Store {
       {},
       new this.#sdk.GetBucketLifecycleConfigurationCommand({ Bucket: bucket }),
     );
-    return Rules.map(({ Status, Filter, Prefix, NoncurrentVersionExpiration }) => ({
-      isEnabled: Status === 'Enabled',
-      prefix: Filter?.Prefix ?? Filter?.And?.Prefix ?? Prefix ?? '',
-      deletesOldVersions: NoncurrentVersionExpiration !== undefined,
-    }));
+    return Rules.map(({ ID = '', Status, Filter, Prefix, Expiration, NoncurrentVersionExpiration: old }) => {
+      const filter = { ...Filter, ...Filter?.And };
+      return {
+        id: ID,
+        isEnabled: Status === 'Enabled',
+        prefix: filter.Prefix ?? Prefix ?? '',
+        tags: (filter.Tags ?? (filter.Tag ? [filter.Tag] : [])).map(({ Key = '', Value = '' }) => ({
+          key: Key,
+          value: Value,
+        })),
+        hasSizeFilter: Boolean(filter.ObjectSizeGreaterThan || filter.ObjectSizeLessThan),
+        expires: Boolean(Expiration?.Days || Expiration?.Date),
+        keptVersions: old === undefined ? Number.POSITIVE_INFINITY : (old.NewerNoncurrentVersions ?? 0),
+      };
+    });
   }
 
   close(): void {
@@ -235,7 +245,8 @@ class AwsStore implements S3Store {
   }
 
   #newObject(key: string, { uid, ifAbsent, lasting }: PutOptions): Omit<S3.PutObjectCommandInput, 'Body'> {
-    const { bucket, serverSideEncryption, kmsKeyId, storageClass, tags } = this.#settings;
+    const { bucket, serverSideEncryption, kmsKeyId, tags } = this.#settings;
+    const storageClass = storageClassOf(this.#settings, lasting);
     const tagging = new URLSearchParams(tags as Record<string, string>).toString(); // the schema allows only strings
     return {
       Bucket: bucket,
@@ -247,7 +258,7 @@ class AwsStore implements S3Store {
         : { ServerSideEncryption: serverSideEncryption as S3.ServerSideEncryption }),
       ...(kmsKeyId === undefined ? {} : { SSEKMSKeyId: kmsKeyId }),
       // the store validates the class
-      ...(storageClass === undefined || lasting !== true ? {} : { StorageClass: storageClass as S3.StorageClass }),
+      ...(storageClass === undefined ? {} : { StorageClass: storageClass as S3.StorageClass }),
       ...(tagging === '' ? {} : { Tagging: tagging }),
     };
   }

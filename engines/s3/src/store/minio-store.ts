@@ -18,7 +18,7 @@ import {
   withDeadline,
 } from '@robustmq/engine-objects';
 import type { Client } from 'minio';
-import type { S3Settings } from '../settings.ts';
+import { type S3Settings, storageClassOf } from '../settings.ts';
 import { BucketTraits } from './bucket-traits.ts';
 import { DEFAULT_REGION, headOrAbsent, ignoreAlreadyOwned, ignoreNotFound, noResult, storeError } from './classify.ts';
 import { consume } from './consume.ts';
@@ -260,11 +260,19 @@ class MinioStore implements S3Store {
   async lifecycle(): Promise<readonly LifecycleRule[]> {
     const request: Request = { method: 'GET', query: 'lifecycle' };
     const xml = await this.#call(`GET lifecycle of ${this.#settings.bucket}`, {}, request, xmlOf);
-    return textsOf(xml, 'Rule').map((rule) => ({
-      isEnabled: textOf(rule, 'Status') === 'Enabled',
-      prefix: unescapeXml(textOf(rule, 'Prefix') ?? ''),
-      deletesOldVersions: textOf(rule, 'NoncurrentVersionExpiration') !== undefined,
-    }));
+    const field = (parent: string, name: string): string => unescapeXml(textOf(parent, name) ?? '');
+    return textsOf(xml, 'Rule').map((rule) => {
+      const old = textOf(rule, 'NoncurrentVersionExpiration');
+      return {
+        id: field(rule, 'ID'),
+        isEnabled: field(rule, 'Status') === 'Enabled',
+        prefix: field(rule, 'Prefix'),
+        tags: textsOf(rule, 'Tag').map((tag) => ({ key: field(tag, 'Key'), value: field(tag, 'Value') })),
+        hasSizeFilter: /<ObjectSize\w+>[1-9]/.test(rule),
+        expires: /<(Days|Date)>[1-9]/.test(textOf(rule, 'Expiration') ?? ''),
+        keptVersions: old === undefined ? Number.POSITIVE_INFINITY : Number(field(old, 'NewerNoncurrentVersions')),
+      };
+    });
   }
 
   close(): void {
@@ -272,14 +280,15 @@ class MinioStore implements S3Store {
   }
 
   #newObject({ uid, ifAbsent, lasting }: PutOptions): Record<string, string> {
-    const { serverSideEncryption, kmsKeyId, storageClass, tags } = this.#settings;
+    const { serverSideEncryption, kmsKeyId, tags } = this.#settings;
+    const storageClass = storageClassOf(this.#settings, lasting);
     const tagging = new URLSearchParams(tags as Record<string, string>).toString(); // the schema allows only strings
     return {
       'x-amz-meta-uid': uid,
       ...(ifAbsent === true ? { 'if-none-match': '*' } : {}),
       ...(serverSideEncryption === 'none' ? {} : { 'x-amz-server-side-encryption': serverSideEncryption }),
       ...(kmsKeyId === undefined ? {} : { 'x-amz-server-side-encryption-aws-kms-key-id': kmsKeyId }),
-      ...(storageClass === undefined || lasting !== true ? {} : { 'x-amz-storage-class': storageClass }),
+      ...(storageClass === undefined ? {} : { 'x-amz-storage-class': storageClass }),
       ...(tagging === '' ? {} : { 'x-amz-tagging': tagging }),
     };
   }

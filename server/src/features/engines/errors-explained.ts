@@ -3,7 +3,7 @@ import type { Explanations } from '../../errors-explained.ts';
 export const ERRORS: Explanations = {
   INSTANCE_CHANGED: {
     means:
-      'An engine instance found a different directory or a wiped disk instead of the storage that holds its data. Or its archive was restored into another cluster, which now owns it. Or this node is a copy or a backup, and the original has used the store since. Or the data of an engine or broker belongs to a plug-in and `use` selects the built-in of the same name, or the reverse.',
+      'An engine instance found a different directory or store, or a wiped one, instead of the storage that holds its data. Or its archive was restored into another cluster, which now owns it. Or this node is a copy or a backup, and the original has used the store since. Or the data of an engine or broker belongs to a plug-in and `use` selects the built-in of the same name, or the reverse.',
     todo: 'Point the instance back at the old location, or use a new instance name for a new location. After a restore, leave the old node off, or start it without this instance. To go back to a backup, start it once with node.takeOverStoresBefore, as the error says.',
   },
   STORE_UNAVAILABLE: {
@@ -19,6 +19,11 @@ export const ERRORS: Explanations = {
     means:
       "An engine's store cannot serve requests with these settings: the bucket does not exist, the region is wrong, or the request is not supported.",
     todo: 'Correct the settings of the instance that the message names.',
+  },
+  STORE_AT_RISK: {
+    means:
+      "An engine instance works, but a lifecycle rule will delete objects that it needs, or its store had lost the cluster's marker.",
+    todo: 'Exclude the folders that the warning names from the rule. After a lost marker, check that the instance names the right store, and run `archive status` and `snapshot verify`.',
   },
   ENGINE_UNHEALTHY: {
     means: 'An engine instance reports that it is unhealthy.',

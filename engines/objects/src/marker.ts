@@ -1,0 +1,249 @@
+/**
+ * The marker is an object that names the cluster, and changes when the archive is restored into another one. A missing
+ * marker proves nothing by itself: it may have expired, or the store may be a new one, or the wrong one. What Meta has
+ * stored there decides.
+ */
+import { createHash } from 'node:crypto';
+import { type Clock, isStorageError, type Random, type RetryingMeta, StorageError, sleep } from '@robustmq/core';
+import type { ObjectBackend } from './backend.ts';
+import { MARKER_OBJECT, type ObjectNames } from './keys.ts';
+import { MEDIUM_KEY, type MediumRow, mediumCodec, OBJECT_PREFIX, objectCodec, SEGMENT_PREFIX } from './meta/rows.ts';
+import { storeErrorKindOf } from './store/advice.ts';
+import type { RetryingStore } from './store/retrying.ts';
+import type { RetryingOptions } from './store/retrying-options.ts';
+
+export const MARKER_BYTES = 256;
+/** S3 may deny that a new object exists, for up to 15 minutes after versioning was first enabled. */
+const REREAD_AFTER_MS = 500;
+/** The keys of object rows begin with a hash, so the first rows are a random sample. */
+const SAMPLED_ROWS = 1000;
+const SAMPLED_OBJECTS = 3;
+
+/**
+ * Derives the marker's uid from its content, so that the marker can be identified when its body is no longer readable.
+ */
+export function uidOfMarker(mark: string): string {
+  return createHash('sha256').update(mark).digest('hex').slice(0, 32);
+}
+
+/**
+ * Returns the marker's content after a restore. It tells the cluster that wrote the archive that it is no longer the
+ * owner.
+ */
+export function markerAfterRestore(
+  cluster: string,
+  { clock, random }: Pick<MarkerOptions, 'clock' | 'random'>,
+): string {
+  return `${cluster} restored ${new Date(clock.wall()).toISOString()} ${random.uuid()}`;
+}
+
+/** Returns the id of the cluster that owns this instance's objects, generating it on first use. */
+export async function clusterOf(meta: RetryingMeta, random: Random): Promise<string> {
+  for (;;) {
+    const found = await meta.get(MEDIUM_KEY);
+    if (found !== undefined) return mediumCodec.decode(found.value, found.key).cluster;
+    await meta.commit({
+      id: random.uuid(),
+      guards: [{ key: MEDIUM_KEY, revision: 0 }],
+      puts: [{ key: MEDIUM_KEY, value: mediumCodec.encode({ cluster: random.uuid(), marked: false }) }],
+    });
+  }
+}
+
+export interface MarkerOptions {
+  readonly meta: RetryingMeta;
+  readonly store: RetryingStore;
+  readonly names: ObjectNames;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly place: ObjectBackend['place'];
+  /** Creates the container (a bucket), if the settings ask for it. */
+  readonly createPlace?: () => Promise<void>;
+}
+
+/**
+ * `replaced`: the marker was missing, and has been written again. `wrong-store`: so is the data. `restored`: another
+ * cluster owns the store.
+ */
+export type Verdict =
+  | { readonly kind: 'owned' | 'replaced'; readonly error?: undefined }
+  | { readonly kind: 'wrong-store' | 'restored'; readonly error: StorageError };
+
+export class Marker {
+  readonly #options: MarkerOptions;
+  /** The last {@link MediumRow.stamp} that this process has found in the store. */
+  #stamp: string | undefined;
+  /** The last marker that was read, unless it was this cluster's. */
+  #foreign: string | undefined;
+
+  constructor(options: MarkerOptions) {
+    this.#options = options;
+  }
+
+  get where(): string {
+    return `${this.#options.store.where}, ${this.#options.names.keyOf(MARKER_OBJECT)}`;
+  }
+
+  async uid(): Promise<string> {
+    return uidOfMarker(expectedMarker((await this.#loadRow()).row));
+  }
+
+  /** Whether another process has replaced the marker, perhaps in another store than this one. */
+  async hasNewStamp(): Promise<boolean> {
+    return (await this.#loadRow()).row.stamp !== this.#stamp;
+  }
+
+  /**
+   * Writes the marker if the store is new, or if no data can be lost by that.
+   * @param isForSegment until there are segments, nodes may use different stores, as while the settings are changed
+   * @throws the errors of the store and of Meta, if it cannot tell
+   */
+  async check(options: RetryingOptions, isForSegment = false): Promise<Verdict> {
+    const { meta, clock, random } = this.#options;
+    const { row, revision } = await this.#loadRow();
+    let mark = await this.#readOrCreatePlace(row, options);
+    if (mark === undefined && row.marked)
+      mark = await sleep({ clock }, REREAD_AFTER_MS).then(() => this.#read(row, options));
+    // a missing marker does not give the store back to its previous owner
+    if (mark !== undefined) this.#foreign = mark === expectedMarker(row) ? undefined : mark;
+    if (this.#foreign?.startsWith(row.cluster)) return { kind: 'restored', error: this.#restoredError(this.#foreign) };
+    if (mark !== undefined && mark !== expectedMarker(row)) throw this.#differentDataError();
+    if (row.marked) {
+      if (mark !== undefined && (await this.#hasStamp(row, options, isForSegment))) return { kind: 'owned' };
+      if ((await this.#hasSegments()) && !(await this.#hasObjects(options)))
+        return { kind: 'wrong-store', error: this.#wrongStoreError() };
+    }
+    if (mark === undefined) {
+      await this.#put(MARKER_OBJECT, expectedMarker(row), options);
+      // the endpoint may not be an object store at all
+      if ((await this.#read(row, options)) !== expectedMarker(row)) throw this.#differentDataError();
+    }
+    const stamp = row.marked ? `${MARKER_OBJECT}-${random.uuid()}` : undefined;
+    if (stamp !== undefined) await this.#put(stamp, stamp, options);
+    const value = mediumCodec.encode({ ...row, marked: true, ...(stamp !== undefined && { stamp }) });
+    const guards = [{ key: MEDIUM_KEY, revision }];
+    const { ok } = await meta.commit({ id: random.uuid(), guards, puts: [{ key: MEDIUM_KEY, value }] });
+    if (!ok && isForSegment) return await this.check(options, isForSegment);
+    if (ok) this.#stamp = stamp;
+    return { kind: row.marked ? 'replaced' : 'owned' };
+  }
+
+  async #hasStamp({ stamp }: MediumRow, options: RetryingOptions, isForSegment: boolean): Promise<boolean> {
+    if (stamp === undefined || stamp === this.#stamp || !(isForSegment || (await this.#hasSegments()))) return true;
+    if (!(await this.#exists(stamp, options))) return false;
+    this.#stamp = stamp;
+    return true;
+  }
+
+  async #hasSegments(): Promise<boolean> {
+    for await (const _row of this.#options.meta.rows(SEGMENT_PREFIX)) return true;
+    return false;
+  }
+
+  /** Looks for new objects, because an expiry rule deletes the oldest first. */
+  async #hasObjects(options: RetryingOptions): Promise<boolean> {
+    const sample: { readonly key: string; readonly revision: number }[] = [];
+    for await (const { key, value, revision } of this.#options.meta.rows(OBJECT_PREFIX)) {
+      const { state, bytes } = objectCodec.decode(value, key);
+      if (state === 'stored' && bytes !== 0 && sample.push({ key, revision }) === SAMPLED_ROWS) break;
+    }
+    for (const { key } of sample.sort((a, b) => b.revision - a.revision).slice(0, SAMPLED_OBJECTS))
+      if (await this.#exists(key.slice(OBJECT_PREFIX.length), options)) return true;
+    return false;
+  }
+
+  async #exists(object: string, options: RetryingOptions): Promise<boolean> {
+    return (await this.#options.store.head(this.#options.names.keyOf(object), options)) !== undefined;
+  }
+
+  #put(object: string, text: string, options: RetryingOptions): Promise<void> {
+    return this.#options.store.put(this.#options.names.keyOf(object), [Buffer.from(text)], uidOfMarker(text), options);
+  }
+
+  async #loadRow(): Promise<{ readonly row: MediumRow; readonly revision: number }> {
+    const found = await this.#options.meta.get(MEDIUM_KEY);
+    if (found === undefined)
+      throw new StorageError('CORRUPT', 'Meta has no record of this object store', { where: MEDIUM_KEY });
+    return { row: mediumCodec.decode(found.value, found.key), revision: found.revision };
+  }
+
+  /** A container that holds segments is not created again, because they would appear to have been deleted. */
+  async #readOrCreatePlace(row: MediumRow, options: RetryingOptions): Promise<string | undefined> {
+    const { createPlace } = this.#options;
+    try {
+      return await this.#read(row, options);
+    } catch (error) {
+      // S3 also denies access to a missing object if the user may not list the bucket. Treating the marker as missing
+      // is safe, because a marker with this name can only be ours.
+      if (!row.marked && storeErrorKindOf(error) === 'denied') return undefined;
+      if (createPlace === undefined || storeErrorKindOf(error) !== 'no-bucket') throw error;
+      if (row.marked && (await this.#hasSegments())) throw error;
+      await createPlace();
+      return await this.#read(row, options);
+    }
+  }
+
+  /**
+   * Returns the marker's content. Uses GET, because S3's response to a HEAD does not distinguish a missing object from
+   * a missing bucket.
+   */
+  async #read(row: MediumRow, options: RetryingOptions): Promise<string | undefined> {
+    const key = this.#options.names.keyOf(MARKER_OBJECT);
+    try {
+      return Buffer.from((await this.#options.store.getTail(key, MARKER_BYTES, options)).bytes).toString();
+    } catch (error) {
+      if (isStorageError(error, 'SEGMENT_LOST')) return undefined;
+      if (storeErrorKindOf(error) === 'frozen' && (await this.#isOwnFrozenMarker(key, row, options)))
+        return expectedMarker(row);
+      throw error;
+    }
+  }
+
+  /**
+   * A lifecycle rule may have moved the marker to a storage class that cannot be read. HEAD still returns its metadata.
+   */
+  async #isOwnFrozenMarker(key: string, row: MediumRow, options: RetryingOptions): Promise<boolean> {
+    const found = await this.#options.store.head(key, options);
+    if (found?.uid === uidOfMarker(expectedMarker(row))) return true;
+    // the first releases put the marker with an arbitrary uid, so compare sizes: a restored archive's marker is longer
+    return row.mark === undefined && found?.bytes === expectedMarker(row).length;
+  }
+
+  #differentDataError(): StorageError {
+    const { place } = this.#options;
+    return new StorageError(
+      'STORE_MISCONFIGURED',
+      `The endpoint returned different data than was written (${this.where})`,
+      {
+        hint: `Check ${place.settings}: it is another kind of store, or another program writes into this ${place.noun} under the same names. S3 may also hide new objects for 15 minutes after versioning is first enabled; the node keeps trying`,
+      },
+    );
+  }
+
+  #wrongStoreError(): StorageError {
+    const { noun, settings } = this.#options.place;
+    return new StorageError(
+      'INSTANCE_CHANGED',
+      `The ${noun} lacks this cluster's marker and its segments, so nothing is written there (${this.where})`,
+      {
+        outcome: 'none',
+        hint: `It is another ${noun}, or it was emptied: correct ${settings} on every node, or put the objects back. If the data is really gone, run \`topic recover TOPIC --accept-loss\` for each topic that has records there. S3 may also hide new objects for 15 minutes after versioning is first enabled; the node keeps checking`,
+      },
+    );
+  }
+
+  #restoredError(mark: string): StorageError {
+    const [, , at] = mark.split(' ');
+    return new StorageError(
+      'INSTANCE_CHANGED',
+      `This cluster's archive now belongs to another cluster${at === undefined ? '' : `, which restored it at ${at}`}: nothing is written or deleted there any more (${this.where})`,
+      {
+        hint: 'Leave this node off and use the one that restored the archive. To reach data that only this machine has, start it without this instance in the configuration. If this node should own the archive, restore it into a new data directory here: `robust-server archive restore`',
+      },
+    );
+  }
+}
+
+function expectedMarker({ cluster, mark }: MediumRow): string {
+  return mark ?? cluster;
+}

@@ -1,0 +1,109 @@
+import { describe, expect, test } from 'vitest';
+import { lakeWorld } from '../year/lake-world.ts';
+import { MINUTE } from '../year/skipping-clock.ts';
+
+const AT_RISK = { code: 'STORE_AT_RISK', where: 'lake' };
+const CHANGED = { code: 'ENGINE_UNHEALTHY', where: 'lake', detail: expect.stringContaining('INSTANCE_CHANGED') };
+
+/** The topic `local` is on another engine. */
+async function worldWith(kind: string, { isLakeUsed = true, size = 1 } = {}) {
+  const world = await lakeWorld(kind, size);
+  await world.create('local', {});
+  if (isLakeUsed) await world.create('t', { engine: 'lake' });
+  await world.skip(MINUTE);
+  const { objects } = world.bucket;
+  const markers = () => [...objects.keys()].filter((key) => key.includes('/medium'));
+  return {
+    ...world,
+    markers,
+    local: await world.write('local', ['a']),
+    stored: isLakeUsed ? await world.write('t', ['b', 'c']) : [],
+    status: () => world.storage().status(),
+    expireMarker: () => markers().map((key) => objects.delete(key)),
+    /** @returns a function that puts the objects back */
+    empty() {
+      const before = new Map(objects);
+      objects.clear();
+      return () => [...before].map(([key, object]) => objects.set(key, object));
+    },
+  };
+}
+
+describe.each(['objects', 'files'])('on a store of %s', (kind) => {
+  test.each([
+    ['without segments', false, 'a restart'],
+    ['without segments', false, 'five idle minutes'],
+    ['with segments', true, 'a restart'],
+    ['with segments', true, 'five idle minutes'],
+  ])('an expired marker is written again, %s (%s), after %s', async (_, isLakeUsed, after) => {
+    const world = await worldWith(kind, { isLakeUsed });
+    const [marker] = world.markers();
+    world.expireMarker();
+    await (after === 'a restart' ? world.restart() : world.skip(7 * MINUTE));
+    expect(world.status()).toMatchObject({ problems: [], warnings: [AT_RISK] });
+    expect([world.markers()[0], await world.read('local')]).toEqual([marker, world.local]);
+    if (!isLakeUsed) await world.create('t', { engine: 'lake' });
+    const more = await world.write('t', ['d']);
+    expect(await world.read('t')).toEqual([...world.stored, ...more]);
+    await world.skip(25 * 60 * MINUTE);
+    expect(world.status().warnings).toEqual([]);
+    await world.restart();
+    expect([world.status().warnings, world.markers().length]).toEqual([[], 2]);
+    world.cluster.kill();
+  });
+
+  test('an empty store stops only its own topics, stays empty, and is used again when its objects return', async () => {
+    const world = await worldWith(kind);
+    const putBack = world.empty();
+    await world.restart();
+    expect(world.status().problems).toContainEqual(CHANGED);
+    await expect(world.write('t', ['x'])).rejects.toThrow();
+    const local = [...world.local, ...(await world.write('local', ['y']))];
+    await world.skip(10 * MINUTE);
+    expect([await world.read('local'), world.bucket.objects.size]).toEqual([local, 0]);
+    putBack();
+    await world.skip(2 * MINUTE);
+    expect(world.status().problems).toEqual([]);
+    const more = await world.write('t', ['d']);
+    expect(await world.read('t')).toEqual([...world.stored, ...more]);
+    world.cluster.kill();
+  });
+
+  test('an empty store is used again once the loss is accepted, without reusing offsets', async () => {
+    const world = await worldWith(kind);
+    world.empty();
+    await world.restart();
+    await world.recover('t');
+    await world.skip(2 * MINUTE);
+    expect(world.status()).toMatchObject({
+      problems: [],
+      warnings: expect.arrayContaining([expect.objectContaining(AT_RISK)]),
+    });
+    const more = await world.write('t', ['d']);
+    expect(Number.parseInt(more[0], 10)).toBeGreaterThanOrEqual(2);
+    expect(await world.read('t')).toEqual(more);
+    world.cluster.kill();
+  });
+});
+
+test('a cluster continues in a new bucket if it had no segments in the old one', async () => {
+  const world = await worldWith('objects', { isLakeUsed: false, size: 3 });
+  world.empty();
+  await world.skip(7 * MINUTE);
+  await world.run(world.storage().createTopic('t', { overrides: { engine: 'lake', shards: 3 } }));
+  await world.skip(MINUTE);
+  for (const index of [0, 1, 2]) expect(await world.write('t', ['d'], index)).toEqual(['0:d']);
+  expect(world.cluster.running.flatMap(({ storage }) => storage.status().problems)).toEqual([]);
+  world.cluster.kill();
+});
+
+test('a copy of a node is refused although the marker has expired', async () => {
+  const world = await worldWith('objects');
+  const copy = await world.cluster.copy();
+  await world.write('t', ['d']);
+  await world.skip(MINUTE);
+  world.expireMarker();
+  await expect(copy.boot()).rejects.toMatchObject({ code: 'INSTANCE_CHANGED' });
+  copy.kill();
+  world.cluster.kill();
+});
