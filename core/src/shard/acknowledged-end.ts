@@ -12,7 +12,7 @@ export function withAcknowledged({ topic, committed }: LogView, row: SegmentRow)
   return topic.mirror === undefined ? { ...row, acknowledged: committed } : row;
 }
 
-/** Call it only before the segment is sealed or recovered. Never rejects: only a shard that has stopped cannot commit. */
+/** Call it only before the segment is sealed or recovered. Never rejects: only a stopped shard cannot commit. */
 export function recordAcknowledged(log: LogView, open: OpenSegment): Promise<void> {
   return log.store.commit({ puts: [withAcknowledged(log, open.row)] }).catch(() => {});
 }

@@ -246,7 +246,7 @@ export class ObjectEngine implements StorageEngine {
     await Promise.all(this.#parts.growing.map((file) => file.end()));
   }
 
-  /** Called when the store turns out to be another cluster's, or the wrong one. Writes in progress fail and are not acknowledged. */
+  /** Called if the store is another cluster's, or the wrong one. Writes in progress fail and are not acknowledged. */
   lost(error: StorageError): void {
     for (const writer of [...this.#writers.values()]) writer.fail(error);
   }

@@ -111,7 +111,9 @@ async function simulate(seed, without) {
     'a wrong bucket': async () => {
       const empty = { ...stores.get('warm'), bucket: new Bucket(site) };
       site.stores = new Map([...stores, ['warm', pick([empty, stores.get('cold')])]]);
-      await expect(restart()).rejects.toThrow('no marker of this cluster');
+      await restart();
+      for (const { engines } of site.running) expect(engines.get('warm').health.detail).toContain('INSTANCE_CHANGED');
+      expect(empty.bucket.objects.size).toBe(0);
       site.stores = stores;
       await restart();
     },
