@@ -1,11 +1,11 @@
-import { deletionTime, type Topic } from '@robustmq/core';
+import { deletionTime, isStorageError, StorageError, type Topic } from '@robustmq/core';
 import type { TableContext } from './context.ts';
 import { dayOf } from './days.ts';
 import { Draft } from './draft.ts';
 import { metadataPath, TableFolder, VERSION_HINT } from './folder.ts';
 import { readHistory, recentSnapshots } from './history.ts';
 import { tableMetadata } from './iceberg/metadata.ts';
-import { newestInFolder, rewind } from './rewind.ts';
+import { newestInFolder, newestVersion, rewind } from './rewind.ts';
 import { BASE_COLUMNS } from './schema.ts';
 import { closedVersion, closeFolder, reopenFolder } from './superseded.ts';
 import { type Horizon, keyOf, type TableRow } from './table-row.ts';
@@ -17,6 +17,8 @@ import type { StoredTable } from './table-rows.ts';
  */
 export class OpenTable {
   readonly folder: TableFolder;
+  /** Set while readers without a catalog find an old version. */
+  hintRefusal: StorageError | undefined;
   readonly #context: TableContext;
   #stored: StoredTable;
 
@@ -107,29 +109,46 @@ export class OpenTable {
     const hint = await folder.find(VERSION_HINT);
     const closed = hint === undefined ? await closedVersion(folder) : undefined;
     const hinted = closed ?? Number(hint);
-    if (hinted > row.version && (await folder.find(metadataPath(hinted)))?.includes(row.id)) {
+    // the hint is old if the store has refused to overwrite it
+    const newest =
+      hint === undefined || hinted === row.version ? hinted : Math.max(hinted, await newestVersion(folder));
+    if (newest > row.version && (await folder.find(metadataPath(newest)))?.includes(row.id)) {
       // the guard fails if another node has simply committed since the row was read
       await this.#context.rows.delete(this.#stored);
       return false;
     }
     const isClosed = closed !== undefined;
     if (isClosed && !row.isSuperseded) await reopenFolder(folder);
-    if (hinted !== row.version || isClosed !== (row.isSuperseded === true)) await this.#publish();
+    if (hinted !== row.version || isClosed !== (row.isSuperseded === true)) await this.#publish(true);
     return true;
   }
 
-  async #publish(): Promise<void> {
+  async #publish(isRepeated = false): Promise<void> {
     for (let row = this.row; ; ) {
       const history = await readHistory(this.#context.histories, this.folder, row);
       const metadata = Buffer.from(JSON.stringify(tableMetadata(row, history)));
-      await this.folder.put(metadataPath(row.version), metadata);
+      const path = metadataPath(row.version);
+      if (!(isRepeated && (await this.folder.find(path))?.equals(metadata))) await this.folder.put(path, metadata);
       if (row.isSuperseded) await closeFolder(this.folder, row.version, metadata);
-      else await this.folder.put(VERSION_HINT, Buffer.from(`${row.version}`));
+      else await this.#putHint(row.version);
       // if this node was paused, it may just have overwritten a newer writer's hint
       const latest = (await this.#context.rows.read(keyOf(row)))?.row;
       if (latest?.id !== row.id || latest.isDropping) return;
       if (latest.version === row.version && latest.isSuperseded === row.isSuperseded) return;
       row = latest;
+    }
+  }
+
+  /** Iceberg fixes this name, so a write-once or versioned store may refuse it. The table continues without it. */
+  async #putHint(version: number): Promise<void> {
+    try {
+      await this.folder.put(VERSION_HINT, Buffer.from(`${version}`));
+      this.hintRefusal = undefined;
+    } catch (cause) {
+      if (!isStorageError(cause, 'STORE_DENIED', 'STORE_MISCONFIGURED')) throw cause;
+      const message = `only the catalog has its new rows, because the store refuses to overwrite ${VERSION_HINT} (${cause.message})`;
+      const hint = 'Read the table through the catalog, or move it to a store that allows overwrites';
+      this.hintRefusal = new StorageError(cause.code, message, { hint, cause });
     }
   }
 

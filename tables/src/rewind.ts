@@ -15,7 +15,7 @@ import type { TableRow } from './table-row.ts';
 /** The base of the draft for {@link rewind}. @throws TABLE_DAMAGED */
 export async function newestInFolder(folder: TableFolder, saved: TableRow): Promise<TableRow> {
   await folder.checkMark();
-  const newest = (await versionsIn(folder, /^v(\d+)\.metadata\.json$/)).reduce((a, b) => Math.max(a, b), 0);
+  const newest = await newestVersion(folder);
   return {
     ...saved,
     ...(newest >= saved.version && currentStateOf(await folder.get(metadataPath(newest)))),
@@ -27,6 +27,10 @@ export async function newestInFolder(folder: TableFolder, saved: TableRow): Prom
     horizon: undefined,
     rewind: undefined,
   };
+}
+
+export async function newestVersion(folder: TableFolder): Promise<number> {
+  return (await versionsIn(folder, /^v(\d+)\.metadata\.json$/)).reduce((a, b) => Math.max(a, b), 0);
 }
 
 /** @returns the row to commit */

@@ -39,7 +39,7 @@ export class TableWriter {
   readonly #context: TableContext;
   readonly #key: string;
   /** Each step fails and backs off on its own, so that failed upkeep never stops new records. */
-  readonly #steps: Readonly<Record<'round' | 'read' | 'repair' | 'tidy' | 'refresh' | 'sweep', RetriedStep>>;
+  readonly #steps: Readonly<Record<'round' | 'read' | 'repair' | 'tidy' | 'refresh' | 'sweep' | 'hint', RetriedStep>>;
   #copiedAt = Number.NEGATIVE_INFINITY;
   #upkeepPausedUntil = Number.NEGATIVE_INFINITY;
   #copiedEnds: LogEnds | undefined;
@@ -65,6 +65,7 @@ export class TableWriter {
       tidy: step(600_000),
       refresh: step(600_000),
       sweep: step(600_000),
+      hint: step(600_000),
     };
   }
 
@@ -132,7 +133,8 @@ export class TableWriter {
   /** A step that is not needed any more would never run again to clear its failure. */
   #forgetObsoleteFailures(source: TableSource | undefined): void {
     const head = this.#context.rows.head(this.#key);
-    const { read, repair, tidy, refresh, sweep } = this.#steps;
+    const { read, repair, tidy, refresh, sweep, hint } = this.#steps;
+    if (head === undefined) hint.record(undefined);
     if (source === undefined) read.record(undefined);
     if (head === undefined || source === undefined || !this.#needsTidying(head, source)) tidy.record(undefined);
     if (head === undefined || !mayNeedRefresh(head)) refresh.record(undefined);
@@ -155,7 +157,7 @@ export class TableWriter {
     const head = this.#context.rows.head(this.#key);
     if (head === undefined) return source !== undefined;
     if (head.isDropping || !this.#isPublished(head) || this.#isRepairDue(head) || this.#isRefreshDue(head)) return true;
-    if (head.isSuperseded !== supersededFlag(this.#context.storage, head)) return true;
+    if (head.isSuperseded !== supersededFlag(this.#context.storage, head) || this.#isHintDue) return true;
     return this.#dueHorizon(head) !== undefined || (source !== undefined && this.#isTidyDue(head, source));
   }
 
@@ -163,6 +165,10 @@ export class TableWriter {
     return (
       this.#published?.id === id && this.#published.version === version && this.#published.isSuperseded === isSuperseded
     );
+  }
+
+  get #isHintDue(): boolean {
+    return this.#steps.hint.isFailing && this.#steps.hint.isReady;
   }
 
   #isRepairDue({ isStandard }: TableHead): boolean {
@@ -260,7 +266,7 @@ export class TableWriter {
     }
     const table = await OpenTable.open(context, await updateSuperseded(context, stored));
     // a hint is also checked before each sweep, which would delete the version that an outdated hint names
-    const mustReconcile = !this.#isPublished(table.row) || this.#dueHorizon(table.row) !== undefined;
+    const mustReconcile = !this.#isPublished(table.row) || this.#isHintDue || this.#dueHorizon(table.row) !== undefined;
     if (mustReconcile && !(await table.reconcile())) {
       const { topic, location } = table.row;
       context.logger.warn(
@@ -304,7 +310,8 @@ export class TableWriter {
     this.#upkeepFolder = undefined;
   }
 
-  #notePublished({ row: { id, version, isSuperseded } }: OpenTable): void {
+  #notePublished({ row: { id, version, isSuperseded }, hintRefusal }: OpenTable): void {
+    if (hintRefusal !== undefined || this.#isHintDue) this.#steps.hint.record(hintRefusal);
     this.#published = { id, version, isSuperseded };
   }
 
