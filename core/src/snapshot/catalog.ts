@@ -1,8 +1,9 @@
 /** Lists the snapshots in a store, across all clusters that use it. */
+import { collect } from '../async/collect.ts';
 import type { BlobStore } from '../engine.ts';
 import { isStorageError, RobustError, StorageError } from '../errors.ts';
 import { SnapshotFolder, unknownSnapshot } from './folder.ts';
-import type { SnapshotManifest } from './format.ts';
+import { SCHEDULED_NAME, type SnapshotManifest, timeOfName } from './format.ts';
 
 export interface ListedSnapshot {
   readonly folder: SnapshotFolder;
@@ -11,7 +12,11 @@ export interface ListedSnapshot {
   readonly manifest: SnapshotManifest | RobustError;
 }
 
+type Selection = (names: string[]) => string[];
+
 const CLUSTER_ID_PATTERN = /^[0-9a-f-]{36}$/;
+const MAX_DESCRIBED = 20;
+const MAX_NAMED_TOPICS = 5;
 
 /** The folder of one cluster, or those of all clusters. */
 export async function foldersIn(store: BlobStore, cluster?: string): Promise<SnapshotFolder[]> {
@@ -24,9 +29,37 @@ export function snapshotsIn(folders: readonly SnapshotFolder[]): Promise<ListedS
   return list(folders, isUnreadable);
 }
 
-/** Like {@link snapshotsIn}, but also lists a manifest that the store refuses to read, such as a frozen one. */
-export function allSnapshotsIn(folders: readonly SnapshotFolder[]): Promise<ListedSnapshot[]> {
-  return list(folders, (error): error is RobustError => isUnreadable(error) || isRefused(error));
+/**
+ * Like {@link snapshotsIn}, but also lists a manifest that the store refuses to read, such as a frozen one.
+ * @param select the names to read in each folder
+ */
+export function allSnapshotsIn(folders: readonly SnapshotFolder[], select?: Selection): Promise<ListedSnapshot[]> {
+  return list(folders, (error): error is RobustError => isUnreadable(error) || isRefused(error), select);
+}
+
+/** Selects the manual snapshots, and `count` scheduled ones on each side of a time. Unpruned, there may be millions. */
+export function around(time: number, count: number): Selection {
+  return (names) => {
+    const scheduled = names.filter((name) => SCHEDULED_NAME.test(name)).sort();
+    const at = scheduled.findLastIndex((name) => timeOfName(name) <= time) + 1;
+    const manual = names.filter((name) => !SCHEDULED_NAME.test(name));
+    return [...manual, ...scheduled.slice(Math.max(0, at - count), at + count)];
+  };
+}
+
+/** Undefined if none of the last few can be read. */
+export async function lastSnapshot(folder: SnapshotFolder): Promise<SnapshotManifest | undefined> {
+  const { manifest } = (await allSnapshotsIn([folder], around(Infinity, 5))).at(-1) ?? {};
+  return manifest instanceof RobustError ? undefined : manifest;
+}
+
+/** Without the internal ones. Undefined if they cannot be read. */
+export async function topicNames(folder: SnapshotFolder, manifest: SnapshotManifest): Promise<string[] | undefined> {
+  // the folder may be another cluster's, so damage leaves no mark
+  const reader = new SnapshotFolder(folder.store, folder.cluster);
+  reader.marks.hasFailed = true;
+  const topics = await collect(reader.topics(manifest)).catch(() => undefined);
+  return topics?.map(({ name }) => name).filter((name) => !name.startsWith('__'));
 }
 
 /** The store works, but does not give access to this file or folder. */
@@ -37,10 +70,11 @@ export function isRefused(error: unknown): boolean {
 async function list(
   folders: readonly SnapshotFolder[],
   isListed: (error: unknown) => error is RobustError,
+  select: Selection = (names) => names,
 ): Promise<ListedSnapshot[]> {
   const found: ListedSnapshot[] = [];
   for (const folder of folders)
-    for (const name of await folder.names())
+    for (const name of select(await folder.names()))
       try {
         found.push({ folder, name, manifest: await folder.peekManifest(name) });
       } catch (error) {
@@ -57,7 +91,7 @@ export async function folderOf(store: BlobStore, name: string, cluster?: string)
   const matching: SnapshotFolder[] = [];
   for (const folder of await foldersIn(store, cluster))
     if ((await folder.names()).includes(name)) matching.push(folder);
-  const found = onlyFolder(matching);
+  const found = await describingClusters(matching, () => onlyFolder(matching));
   if (found === undefined) throw unknownSnapshot(store, name);
   return found;
 }
@@ -68,6 +102,30 @@ export function onlyFolder(folders: readonly SnapshotFolder[]): SnapshotFolder |
   throw new StorageError('INVALID_ARGUMENT', `ambiguous: the store has snapshots of ${folders.length} clusters`, {
     hint: `Name one with --cluster: ${folders.map(({ cluster }) => cluster).join(', ')}`,
   });
+}
+
+/** If `choose` finds the folders ambiguous, adds each cluster's last snapshot and topics to its error. */
+export async function describingClusters<T>(folders: readonly SnapshotFolder[], choose: () => T): Promise<T> {
+  try {
+    return choose();
+  } catch (error) {
+    if (!isStorageError(error, 'INVALID_ARGUMENT')) throw error;
+    const found = await Promise.all(folders.slice(0, MAX_DESCRIBED).map(describeCluster));
+    const texts = found.sort((a, b) => b.at - a.at).map(({ text }) => text);
+    const all = [...texts, ...folders.slice(MAX_DESCRIBED).map(({ cluster }) => cluster)];
+    throw new StorageError('INVALID_ARGUMENT', error.message, { hint: `Name one with --cluster: ${all.join(', ')}` });
+  }
+}
+
+async function describeCluster(folder: SnapshotFolder): Promise<{ at: number; text: string }> {
+  const manifest = await lastSnapshot(folder).catch(() => undefined);
+  if (manifest === undefined) return { at: 0, text: `${folder.cluster} (no readable snapshot)` };
+  const { takenAt: at, origin } = manifest;
+  const names = (await topicNames(folder, manifest)) ?? ['could not tell'];
+  const more = names.length > MAX_NAMED_TOPICS ? ` and ${names.length - MAX_NAMED_TOPICS} more` : '';
+  const topics = `topics: ${names.slice(0, MAX_NAMED_TOPICS).join(', ') || 'none'}${more}`;
+  const kind = origin?.isDrill ? 'a drill; ' : '';
+  return { at, text: `${folder.cluster} (${kind}last snapshot at ${new Date(at).toISOString()}; ${topics})` };
 }
 
 /** True if the snapshot itself is at fault, rather than access to the store. */

@@ -16,6 +16,7 @@ export class DamageMarks {
   hasFailed = false;
   readonly #store: BlobStore;
   readonly #folder: string;
+  #listed: Promise<string[]> | undefined;
 
   constructor(store: BlobStore, folder: string) {
     this.#store = store;
@@ -29,7 +30,9 @@ export class DamageMarks {
     try {
       if (!this.hasFailed) await this.#store.put(this.#folder + PREFIX + file, new Uint8Array(0));
     } catch {
-      this.hasFailed = true;
+      // a write-once store refuses a mark that it already has
+      this.#listed ??= this.#store.list(this.#folder).catch(() => []);
+      if (!(await this.#listed).includes(PREFIX + file)) this.hasFailed = true;
     }
   }
 
@@ -42,6 +45,10 @@ export class DamageMarks {
 export function isDamage(error: unknown): boolean {
   if (error instanceof RobustError && error.code === 'SNAPSHOT_DAMAGED') return true;
   return isStorageError(error, 'IO_ERROR', 'STORE_MISCONFIGURED');
+}
+
+export function markOf(file: string): string {
+  return PREFIX + file;
 }
 
 export function isMark(name: string): boolean {

@@ -11,7 +11,7 @@
 import { createHash, subtle } from 'node:crypto';
 import { collect } from '../async/collect.ts';
 import type { BlobStore } from '../engine.ts';
-import { RobustError } from '../errors.ts';
+import { isStorageError, RobustError } from '../errors.ts';
 import { DamageMarks, isDamage } from './damage-marks.ts';
 import {
   type BlobRef,
@@ -72,7 +72,19 @@ export class SnapshotFolder {
   }
 
   putManifest(manifest: SnapshotManifest): Promise<void> {
-    return this.store.put(this.path('manifests', manifest.name), encodeManifest(manifest));
+    return this.put(this.path('manifests', manifest.name), encodeManifest(manifest));
+  }
+
+  /** @internal A write-once store refuses the retry of a put that it has applied. */
+  async put(path: string, bytes: Uint8Array): Promise<void> {
+    try {
+      await this.store.put(path, bytes);
+    } catch (error) {
+      // after a disk error, a file that can be read may still not be durable
+      if (isStorageError(error, 'IO_ERROR', 'DISK_FULL', 'STORE_UNAVAILABLE', 'TIMEOUT')) throw error;
+      const stored = await this.store.get(path, bytes.length + 1).catch(() => undefined);
+      if (stored === undefined || Buffer.compare(stored, bytes) !== 0) throw error;
+    }
   }
 
   /** Marks a damaged file in the store, if it may write there. @throws SNAPSHOT_DAMAGED */
@@ -172,7 +184,7 @@ export class BlobWriter {
     const sha256 = await sha256Of(bytes);
     const ref = { sha256, bytes: bytes.length };
     if (!this.hasAll([ref])) {
-      await this.#folder.store.put(this.#folder.path('data', sha256), bytes);
+      await this.#folder.put(this.#folder.path('data', sha256), bytes);
       this.#stored.add(sha256);
       this.#folder.marks.found.delete(sha256);
       this.newBytes += bytes.length;

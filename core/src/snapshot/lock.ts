@@ -10,6 +10,7 @@
 import { sleep } from '../async/sleep.ts';
 import { RobustError } from '../errors.ts';
 import type { Clock, Random } from '../world.ts';
+import { isRefused } from './catalog.ts';
 import type { SnapshotFolder } from './folder.ts';
 
 const LOCK_MS = 120_000;
@@ -36,8 +37,10 @@ export async function withLock<T>(
   /** Oldest first. A lock is removed only once its renewal has succeeded. */
   const ownLocks: string[] = [];
   let validUntil = 0;
+  /** A store that refuses deletions keeps all expired locks. */
+  let mayDelete = true;
   const removeOwn = (count: number): Promise<unknown> => Promise.allSettled(ownLocks.splice(0, count).map(remove));
-  /** @returns whether it found a lock of `prune` */
+  /** @returns whether it removed a lock of `prune` */
   const acquire = async (): Promise<boolean> => {
     const now = Math.floor(clock.wall());
     const name = `${kind}-${now + LOCK_MS}-${random.uuid()}`;
@@ -48,14 +51,20 @@ export async function withLock<T>(
       validUntil = 0;
       throw lockLostError(folder);
     }
+    let hasRemovedPrune = false;
     for (const other of others) {
       const [otherKind, until] = other.split('-');
-      if (Number(until) < now) await remove(other);
-      else if (otherKind !== kind && Number(until) >= now) throw snapshotBusyError(otherKind, Number(until) - now);
+      if (otherKind !== kind && Number(until) >= now) throw snapshotBusyError(otherKind, Number(until) - now);
+      if (!(Number(until) < now && mayDelete)) continue;
+      await remove(other).catch((error: unknown) => {
+        if (!isRefused(error)) throw error;
+        mayDelete = false;
+      });
+      hasRemovedPrune ||= mayDelete && otherKind === 'prune';
     }
     await removeOwn(ownLocks.length - 1);
     validUntil = now + VALID_MS;
-    return [...others].some((other) => other.startsWith('prune-'));
+    return hasRemovedPrune;
   };
   const finished = new AbortController();
   const renew = async (): Promise<void> => {

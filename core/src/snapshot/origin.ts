@@ -1,10 +1,12 @@
 /** Which cluster a restored one comes from, and which snapshot `--latest` and `--at` therefore mean. */
 import { RobustError } from '../errors.ts';
-import { allSnapshotsIn, foldersIn, isRefused, type ListedSnapshot, onlyFolder } from './catalog.ts';
+import { allSnapshotsIn, around, foldersIn, isRefused, type ListedSnapshot, onlyFolder } from './catalog.ts';
 import type { SnapshotFolder } from './folder.ts';
 import type { Origin, SnapshotManifest } from './format.ts';
 
 const MAX_REPLACED = 16;
+/** Any readable snapshot of a cluster has its origin. */
+const MAX_READ = 100;
 
 export interface ChosenSnapshot {
   readonly folder: SnapshotFolder;
@@ -27,7 +29,9 @@ export async function nextOrigin(
   const folders = (await foldersIn(folder.store)).filter((one) => !line.includes(one.cluster));
   // another team's folder may be closed to these credentials
   const read = (one: SnapshotFolder): Promise<ListedSnapshot[]> =>
-    allSnapshotsIn([one]).catch((error: unknown) => (isRefused(error) ? [] : Promise.reject(error)));
+    allSnapshotsIn([one], around(Infinity, MAX_READ)).catch((error: unknown) =>
+      isRefused(error) ? [] : Promise.reject(error),
+    );
   for (const { manifest: other } of (await Promise.all(folders.map(read))).flat()) {
     if (other instanceof RobustError || !other.origin?.replaces.some((one) => line.includes(one))) continue;
     others.set(other.cluster, other.origin.since ?? takenAt);

@@ -13,7 +13,7 @@ import { RobustError, StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import type { Storage } from '../storage-interface.ts';
 import type { Clock, Random } from '../world.ts';
-import { allSnapshotsIn } from './catalog.ts';
+import { allSnapshotsIn, around } from './catalog.ts';
 import { type AskNodes, type Cut, cutLogs, isDisturbed, shardKey, snapshotDisturbedError, whileHeld } from './cut.ts';
 import { isDamage } from './damage-marks.ts';
 import { BlobWriter, SnapshotFolder } from './folder.ts';
@@ -139,7 +139,9 @@ async function throwIfNameTaken(folder: SnapshotFolder, name: string): Promise<v
  */
 async function earlierTopics(folder: SnapshotFolder): Promise<Map<string, SavedTopic>> {
   const topics = new Map<string, SavedTopic>();
-  const newest = (await allSnapshotsIn([folder])).findLast(({ manifest }) => !('scheduled' in manifest))?.manifest;
+  const newest = (await allSnapshotsIn([folder], around(Infinity, 0))).findLast(
+    ({ manifest }) => !('scheduled' in manifest),
+  )?.manifest;
   if (newest === undefined || newest instanceof RobustError) return topics;
   try {
     for await (const topic of folder.topics(newest)) topics.set(topic.id, topic);

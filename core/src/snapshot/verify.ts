@@ -1,4 +1,5 @@
 /** Verifies a snapshot by reading every byte of it. */
+import { errorMessage } from '../error-message.ts';
 import { isUnreadable } from './catalog.ts';
 import { isDamage } from './damage-marks.ts';
 import type { SnapshotFolder } from './folder.ts';
@@ -10,22 +11,27 @@ export interface Damage {
   readonly problem: string;
 }
 
-/** `progress` is called with the bytes of records read so far. @throws if the store does not answer */
+/**
+ * `progress` is called with the bytes of records read so far.
+ * @throws if the store does not answer, or if read errors are all that it finds: they may say nothing about the files
+ */
 export async function verifySnapshot(
   folder: SnapshotFolder,
   manifest: SnapshotManifest,
   progress: (bytes: number) => void = () => {},
 ): Promise<Damage[]> {
   const found: Damage[] = [];
-  let readError: unknown;
+  const readErrors: unknown[] = [];
   const check = async (what: string, read: () => Promise<unknown>): Promise<void> => {
     try {
       await read();
     } catch (error) {
       if (isUnreadable(error)) found.push({ what, problem: error.message });
       // reading on marks the other damaged files too
-      else if (isDamage(error)) readError ??= error;
-      else throw error;
+      else if (isDamage(error)) {
+        readErrors.push(error);
+        found.push({ what, problem: `could not be read: ${errorMessage(error)}` });
+      } else throw error;
     }
   };
   for (const page of manifest.rows) await check('metadata', () => folder.blob(page));
@@ -42,7 +48,7 @@ export async function verifySnapshot(
           }
       });
   });
-  if (readError !== undefined) throw readError;
+  if (found.length > 0 && found.length === readErrors.length) throw readErrors[0];
   return found;
 }
 

@@ -41,6 +41,9 @@ test.each([
   ['a shard that was never saved', { newest: staleSince(0) }, /everything in 1 stale shard/, ['incomplete']],
   ['a damaged snapshot', { newest: { isDamaged: true } }, /^could not tell/, ['damaged']],
   ['a failing store', { row: { error: 'secret' } }, /^could not tell/, ['failing']],
+  ['a silent cluster beside it', { row: { conflict: 'secret' } }, /^could not tell/, ['suspect']],
+  ['nothing but a silent cluster', { row: { conflict: 'secret', newest: undefined } }, /^could not tell/, ['suspect']],
+  ['a successor', { row: { conflict: 'x', successor: 'x' }, newest: { takenAt: 0 } }, /^could not tell/, ['stopped']],
   ['a snapshot from the future', { newest: { takenAt: NOW + HOUR_MS } }, /^could not tell/, []],
   ['unchecked archives', { archives: [{ hasDamage: false }] }, /^could not tell/, []],
   ['an outdated check', { archives: [{ checkedAt: NOW - 48 * HOUR_MS }] }, /^could not tell/, []],
@@ -56,4 +59,13 @@ test.each([
   ['a directory', { dir: '/backup' }, /^could not tell: snapshots.dir/],
 ])('there is neither a figure nor an alert with %s', (_, settings, text) => {
   expect(assess({ settings })).toEqual({ isAtRisk: false, detail: expect.stringMatching(text), warnings: [] });
+});
+
+test('a store that refuses deletions gets a warning, but keeps its figure and raises no alert', () => {
+  const row = { node: 1, unpruned: 'denied', newest: { takenAt: NOW - 1000, staleShards: 0, stale: [] } };
+  const evidence = { settings: { every: 60_000 }, row, now: NOW, uptimeMs: HOUR_MS };
+  expect(backupWarnings(evidence)).toMatchObject([
+    { code: 'BACKUP_NOT_PRUNED', detail: expect.stringContaining('denied') },
+  ]);
+  expect(backupStatus(evidence, [CHECKED])).toMatchObject({ isAtRisk: false, lossMs: 1000 });
 });

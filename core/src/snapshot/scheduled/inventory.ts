@@ -1,15 +1,19 @@
 /**
  * Knows which scheduled snapshots need each file, so that pruning reads nothing. Each snapshot builds on the previous
  * one, so a file is needed by all of them between its first and its last use.
+ *
+ * A store that refuses deletions collects expired snapshots without limit, so only the oldest of those are tracked.
  */
 import { Pace } from '../../async/pace.ts';
+import { deletionTime } from '../../deletion-clock.ts';
+import { errorMessage } from '../../error-message.ts';
 import type { Clock, Random } from '../../world.ts';
-import { isDamage, markedFiles } from '../damage-marks.ts';
+import { isDamage, markedFiles, markOf } from '../damage-marks.ts';
 import type { SnapshotFolder } from '../folder.ts';
 import { PACK_NAME, SCHEDULED_NAME, type SnapshotManifest, timeOfName } from '../format.ts';
 import { forEachConcurrently } from '../jobs.ts';
 import { DAY_MS } from './merge.ts';
-import { type CheckStore, isIntact, isOrphan } from './packs.ts';
+import { type CheckStore, isIntact, isOrphan, timeOfPack } from './packs.ts';
 import { readPin } from './pins.ts';
 
 const HOUR_MS = 3_600_000;
@@ -18,6 +22,18 @@ const DELETE_CONCURRENCY = 16;
 /** Per snapshot, so that the next one is not late. */
 const MAX_DELETES = 2000;
 const MAX_VERIFIED = 8;
+const MAX_EXPIRED = 256;
+const MAX_REFUSALS = 4;
+/** The names that a store lists in one request. */
+const LIST_PAGE_SIZE = 1000;
+/** Expiry rules count in days. */
+const MAY_EXPIRE_MS = DAY_MS / 2;
+
+interface InventoryOptions {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly keepMs: number;
+}
 
 /** The times of the first and last snapshots that need a file. */
 interface Use {
@@ -30,7 +46,9 @@ export class Inventory {
   readonly damaged: Set<string> = new Set();
   /** The highest sequence number in the store. */
   sequence = 0;
-  readonly #world: { readonly clock: Clock; readonly random: Random };
+  /** Why the last prune could not delete everything. */
+  refusal: string | undefined;
+  readonly #world: InventoryOptions;
   /** Their times, by name. Undefined for one that is only named like a scheduled one. */
   readonly #snapshots = new Map<string, number | undefined>();
   readonly #files = new Map<string, Use>();
@@ -40,8 +58,14 @@ export class Inventory {
   #marked = new Set<string>();
   #toVerify: string[] = [];
   #pinned: readonly string[] = [];
+  #expiredPins: readonly string[] = [];
+  /** Untracked snapshots follow this time, and may need any file that is in use then or later. */
+  #trackedUntil = Number.POSITIVE_INFINITY;
+  #listingsToSkip = 0;
+  /** Whether the mark of the whole folder was acted on, but could not be removed. */
+  #hasVerifiedHidden = false;
 
-  constructor(world: { readonly clock: Clock; readonly random: Random }) {
+  constructor(world: InventoryOptions) {
     this.#world = world;
   }
 
@@ -61,20 +85,28 @@ export class Inventory {
   }
 
   /**
+   * All files in the folder of the manifests.
+   * @returns undefined so often that undeleted snapshots cost one request per call on average
+   */
+  async list(folder: SnapshotFolder): Promise<Set<string> | undefined> {
+    if (this.refusal !== undefined && this.#listingsToSkip-- > 0) return undefined;
+    const names = await folder.store.list(folder.path('manifests'));
+    this.#listingsToSkip = Math.floor(names.length / LIST_PAGE_SIZE);
+    return new Set(names);
+  }
+
+  /**
    * Reads the snapshots that other processes have taken.
    * @param names all files in the folder of the manifests
    * @throws FORMAT_TOO_NEW, since their files must be kept
    */
   async update(folder: SnapshotFolder, names: ReadonlySet<string>): Promise<void> {
-    for (const name of this.#snapshots.keys()) if (!names.has(name)) this.#snapshots.delete(name);
+    const tracked = this.#track([...names]);
+    for (const name of this.#snapshots.keys()) if (!tracked.has(name)) this.#snapshots.delete(name);
     const byPage = new Map<string, string[]>();
-    const pinned: string[] = [];
     let packs: Set<string> | undefined;
-    for (const name of names) {
-      const pin = readPin(name, this.#world.clock.wall());
-      if (pin?.isExpired) await folder.store.delete(folder.path('manifests', name));
-      else if (pin !== undefined) pinned.push(pin.snapshot);
-      if (this.#snapshots.has(name) || !SCHEDULED_NAME.test(name)) continue;
+    for (const name of tracked) {
+      if (this.#snapshots.has(name)) continue;
       let manifest: SnapshotManifest | undefined;
       const files: string[][] = [];
       try {
@@ -90,7 +122,6 @@ export class Inventory {
       else if (manifest.scheduled === undefined) this.#snapshots.set(name, undefined);
       else this.add(manifest, files.flat());
     }
-    this.#pinned = pinned;
   }
 
   /**
@@ -103,6 +134,7 @@ export class Inventory {
     const added = marked.filter((file) => !this.#marked.has(file) && !this.damaged.has(file));
     this.#marked = new Set(marked);
     for (const file of added) this.damaged.add(file);
+    if (added.length > 0) this.#hasVerifiedHidden = false;
     return added;
   }
 
@@ -116,21 +148,41 @@ export class Inventory {
     files: Iterable<string>,
     signal: AbortSignal,
   ): Promise<boolean> {
-    if (!markedFiles(names).includes('packs')) return false;
+    this.#hasVerifiedHidden &&= names.has(markOf('packs'));
+    if (!names.has(markOf('packs')) || this.#hasVerifiedHidden) return false;
     for (const name of this.#snapshots.keys()) if (names.has(name)) await this.#verifyManifest(folder, name);
     const unverified = [...files].filter((file) => !this.damaged.has(file));
     await forEachConcurrently(unverified, READ_CONCURRENCY, { ...this.#world, signal }, async (file) => {
       await this.#verifyFile(folder, file, async () => void (await folder.names()));
     });
-    if (!folder.marks.hasFailed) await folder.marks.remove('packs').catch(() => {});
+    if (!folder.marks.hasFailed)
+      await folder.marks.remove('packs').catch(() => {
+        this.#hasVerifiedHidden = true;
+      });
     return unverified.some((file) => this.damaged.has(file));
+  }
+
+  /**
+   * Checks that a snapshot's files still exist. An expiry rule removes the oldest first, so one read usually suffices.
+   * @returns whether it found a loss that was not known yet
+   */
+  async findMissing(folder: SnapshotFolder, files: Iterable<string>): Promise<boolean> {
+    const needed = [...files].filter((file) => !this.damaged.has(file));
+    const oldest = needed.reduce((a, b) => (timeOfPack(b) < timeOfPack(a) ? b : a), needed[0] ?? '');
+    // if a young file is gone, so is the previous manifest, and the new one is deleted again where that is allowed
+    const mayBeGone = this.refusal !== undefined || timeOfPack(oldest) < this.#world.clock.wall() - MAY_EXPIRE_MS;
+    if (!mayBeGone || (await folder.store.get(folder.path('packs', oldest), 1).catch(() => undefined))) return false;
+    const listed = new Set(await folder.store.list(folder.path('packs')));
+    const missing = needed.filter((file) => !listed.has(file));
+    for (const file of missing) this.damaged.add(file);
+    return missing.length > 0;
   }
 
   /** Finds the files that are missing, and those that interrupted snapshots have left. */
   async compareWithListing(folder: SnapshotFolder, takenAt: number): Promise<void> {
     const listed = new Set(await folder.store.list(folder.path('packs')));
     for (const file of this.#files.keys()) if (!listed.delete(file)) this.damaged.add(file);
-    this.addOrphans([...listed].filter((file) => isOrphan(file, takenAt)));
+    this.addOrphans([...listed].filter((file) => isOrphan(file, Math.min(takenAt, this.#trackedUntil))));
   }
 
   /** The next prune deletes those that no snapshot needs. */
@@ -138,49 +190,36 @@ export class Inventory {
     for (const file of files) if (!this.#files.has(file)) this.#files.set(file, { first: 0, last: 0 });
   }
 
-  async prune(
-    folder: SnapshotFolder,
-    newest: SnapshotManifest | undefined,
-    now: number,
-    keepMs: number,
-  ): Promise<void> {
-    const times = [...this.#snapshots.values()].filter((time) => time !== undefined);
-    // an older snapshot may be the last good one
-    const kept =
-      newest !== undefined && this.#isRestorable(newest) ? [newest.takenAt, ...timesToKeep(times, now, keepMs)] : times;
+  async prune(folder: SnapshotFolder, newest: SnapshotManifest | undefined, now: number): Promise<void> {
+    const { keepMs } = this.#world;
+    const timesOf = (names: Iterable<string>): number[] => [...names].flatMap((one) => this.#snapshots.get(one) ?? []);
+    const all = [...this.#snapshots.keys()].sort();
     // a damaged snapshot must not be the only one of its hour or day
-    const damage = [...this.damaged].flatMap((file) => this.#files.get(file) ?? []);
-    const intact = [...this.#snapshots]
-      .flatMap(([name, time]) => (this.#held.has(name) || this.#damagedManifests.has(name) ? [] : (time ?? [])))
-      .filter((time) => !damage.some(({ first, last }) => first <= time && time <= last));
-    if (intact.length < times.length) kept.push(...timesToKeep(intact, now, keepMs));
-    kept.push(...this.#pinned.flatMap((name) => this.#snapshots.get(name) ?? []));
-    const remove = (kind: 'manifests' | 'packs', names: string[], known: Map<string, unknown>): Promise<unknown> => {
-      const one = async (name: string): Promise<void> => {
-        await folder.store.delete(folder.path(kind, name));
-        known.delete(name);
-      };
-      return new Pace(this.#world.clock).map(names, one, DELETE_CONCURRENCY);
-    };
-    const isKept = new Set(kept);
-    const expired = [...this.#snapshots].flatMap(([name, time]) =>
-      time === undefined || isKept.has(time) ? [] : name,
-    );
-    await remove('manifests', expired, this.#snapshots);
+    const intact = all.filter((name) => this.#isRestorable(name) === 'yes');
+    const kept = new Set([
+      ...[all, intact].flatMap((names) => timesToKeep(timesOf(names), now, keepMs)),
+      ...timesOf(this.#pinned),
+      // an older snapshot may be the last good one
+      ...timesOf(newest !== undefined && this.#isRestorable(newest.name) === 'yes' ? [newest.name] : all),
+    ]);
+    const expired = all.filter((name) => timesOf([name]).some((time) => !kept.has(time)));
+    this.refusal = undefined;
+    for (const name of await this.#delete(folder, 'manifests', expired)) this.#snapshots.delete(name);
     for (const name of this.#held.keys()) if (!this.#snapshots.has(name)) this.#held.delete(name);
     for (const name of this.#damagedManifests) if (!this.#snapshots.has(name)) this.#damagedManifests.delete(name);
-    const held = [...this.#held.values()];
+    const [left, held] = [timesOf(this.#snapshots.keys()), [...this.#held.values()]];
     const unused: string[] = [];
-    for (const [file, { first, last }] of this.#files)
-      if (!kept.some((time) => first <= time && time <= last) && !held.some((files) => files.has(file)))
-        unused.push(file);
-    await remove('packs', unused.slice(0, MAX_DELETES), this.#files);
-    for (const file of this.damaged) if (!this.#files.has(file)) this.damaged.delete(file);
-    for (const file of this.#marked) {
-      if (this.damaged.has(file)) continue;
-      await folder.marks.remove(file);
-      this.#marked.delete(file);
+    for (const [file, { first, last }] of this.#files) {
+      if (left.some((time) => first <= time && time <= last) || held.some((files) => files.has(file))) continue;
+      if (last < this.#trackedUntil && unused.push(file) > MAX_DELETES) continue;
+      // if it is not deleted now, a listing or an untracked snapshot names it again
+      this.#files.delete(file);
     }
+    await this.#delete(folder, 'packs', unused.slice(0, MAX_DELETES));
+    for (const file of this.damaged) if (!this.#files.has(file)) this.damaged.delete(file);
+    const marks = [...this.#marked].filter((file) => !this.damaged.has(file)).map(markOf);
+    const deleted = await this.#delete(folder, 'manifests', [...marks, ...this.#expiredPins]);
+    for (const file of markedFiles(deleted)) this.#marked.delete(file);
   }
 
   /** Reads this share of the files, and at least one. Each has its turn, in an order that differs after a restart. */
@@ -202,13 +241,47 @@ export class Inventory {
     }
   }
 
-  #isRestorable({ name, takenAt }: SnapshotManifest): boolean {
-    return (
-      this.#snapshots.has(name) &&
-      !this.#held.has(name) &&
-      !this.#damagedManifests.has(name) &&
-      ![...this.damaged].some((file) => this.#files.get(file)?.last === takenAt)
-    );
+  /** Notes the pins, and chooses the snapshots to track: those to keep, and the oldest of the others. */
+  #track(names: readonly string[]): Set<string> {
+    const { clock, keepMs } = this.#world;
+    const pins = names.flatMap((file) => readPin(file, clock.wall()) ?? []);
+    this.#pinned = pins.flatMap(({ snapshot, isExpired }) => (isExpired ? [] : snapshot));
+    this.#expiredPins = pins.flatMap(({ file, isExpired }) => (isExpired ? file : []));
+    const all = names.filter((name) => SCHEDULED_NAME.test(name)).sort();
+    const times = all.map((name) => timeOfName(name) || 0);
+    const kept = new Set([...timesToKeep(times, deletionTime(clock), keepMs), times.at(-1)]);
+    const expired = all.filter((name, at) => !kept.has(times[at]) && !this.#pinned.includes(name));
+    const untracked = new Set(expired.slice(MAX_EXPIRED));
+    this.#trackedUntil = untracked.size > 0 ? timeOfName(expired[MAX_EXPIRED - 1] ?? '') || 0 : Infinity;
+    return new Set(all.filter((name) => !untracked.has(name)));
+  }
+
+  /** As far as is known without reading it. */
+  #isRestorable(name: string): 'yes' | 'no' | 'unknown' {
+    if (this.#held.has(name) || this.#damagedManifests.has(name)) return 'no';
+    const time = this.#snapshots.get(name);
+    if (time === undefined) return 'unknown';
+    for (const file of this.damaged) {
+      const use = this.#files.get(file);
+      if (use !== undefined && use.first <= time && time <= use.last) return 'no';
+    }
+    return 'yes';
+  }
+
+  /** Gives up after a few failures. @returns the names that it has deleted */
+  async #delete(folder: SnapshotFolder, kind: 'manifests' | 'packs', names: readonly string[]): Promise<string[]> {
+    const deleted: string[] = [];
+    let refusals = 0;
+    const one = async (name: string): Promise<void> => {
+      try {
+        if (refusals < MAX_REFUSALS) await folder.store.delete(folder.path(kind, name)).then(() => deleted.push(name));
+      } catch (error) {
+        refusals++;
+        this.refusal = errorMessage(error);
+      }
+    };
+    await new Pace(this.#world.clock).map(names, one, DELETE_CONCURRENCY);
+    return deleted;
   }
 
   async #verifyManifest(folder: SnapshotFolder, name: string): Promise<void> {

@@ -81,7 +81,12 @@ export function levelOf(pack: string): number {
 
 /** For a file that no snapshot up to `takenAt` needs: whether it is too old for one in progress. Drafts count too. */
 export function isOrphan(file: string, takenAt: number): boolean {
-  return Number(/^\.?(\d+)-\d-/.exec(file)?.[1]) < takenAt - ORPHAN_AFTER_MS;
+  return timeOfPack(file) < takenAt - ORPHAN_AFTER_MS;
+}
+
+/** NaN for other files. */
+export function timeOfPack(file: string): number {
+  return Number(/^\.?(\d+)-\d-/.exec(file)?.[1]);
 }
 
 export async function isIntact(folder: SnapshotFolder, pack: string): Promise<boolean> {

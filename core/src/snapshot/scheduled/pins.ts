@@ -40,8 +40,8 @@ export async function withPin<T>(
 }
 
 /** Undefined for other files. A pin from a clock that is far ahead counts as expired. */
-export function readPin(file: string, now: number): { snapshot: string; isExpired: boolean } | undefined {
+export function readPin(file: string, now: number): { file: string; snapshot: string; isExpired: boolean } | undefined {
   const [, until, snapshot] = /^_pin-(\d+)-(.+)$/.exec(file) ?? [];
   const leftMs = Number(until) - now;
-  return snapshot === undefined ? undefined : { snapshot, isExpired: leftMs < 0 || leftMs > 24 * PIN_MS };
+  return snapshot === undefined ? undefined : { file, snapshot, isExpired: leftMs < 0 || leftMs > 24 * PIN_MS };
 }

@@ -5,16 +5,34 @@ import type { Random } from '../../world.ts';
 
 const KEY = 'cluster/snapshots';
 
-export interface ScheduleRow {
+export interface ScheduleRow extends Neighborhood {
   readonly node: number;
   /** Absent if the store is not known to have one. */
   readonly newest?: NewestSnapshot | undefined;
-  /** Why the last attempt to take or prune one failed. */
+  /** Why the last attempt to take or verify one failed. */
   readonly error?: string | undefined;
+  /** Why expired snapshots could not be deleted. */
+  readonly unpruned?: string | undefined;
   /** How many files of the kept snapshots are missing or damaged. */
   readonly damagedFiles?: number;
   /** The first few of them. */
   readonly damaged?: readonly string[];
+}
+
+/** The other clusters in the store: neighbors.ts. */
+export interface Neighborhood {
+  /** This cluster started empty, and has not yet looked into the store. */
+  readonly isNew?: boolean;
+  readonly successor?: string | undefined;
+  readonly predecessors?: readonly Predecessor[];
+  /** The warning about them. */
+  readonly conflict?: string | undefined;
+}
+
+export interface Predecessor {
+  readonly cluster: string;
+  /** Of its last snapshot. */
+  readonly takenAt: number;
 }
 
 export interface NewestSnapshot {

@@ -5,6 +5,7 @@
  *
  * The commit to Meta fails if another node has taken the schedule over, so only one node ever prunes.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '../../async/sleep.ts';
 import { deletionTime } from '../../deletion-clock.ts';
 import type { BlobStore } from '../../engine.ts';
@@ -17,11 +18,13 @@ import { snapshotDisturbedError } from '../cut.ts';
 import { isDamage } from '../damage-marks.ts';
 import { SnapshotFolder } from '../folder.ts';
 import { SCHEDULED_NAME, type SnapshotManifest, timeOfName } from '../format.ts';
+import { readOrigin } from '../origin-row.ts';
 import { SnapshotPause } from '../pause.ts';
 import { pruneSnapshots } from '../prune.ts';
 import { readTableRows, usesTableDirectory } from '../table-rows.ts';
 import { clusterFields, type TakeOptions } from '../take.ts';
 import { DAILY_LEVEL } from './merge.ts';
+import { Neighbors } from './neighbors.ts';
 import { readPin } from './pins.ts';
 import { putSchedule, readSchedule, type ScheduleRow, type StoredSchedule } from './row.ts';
 import { Series, type SeriesOptions, type Taken } from './series.ts';
@@ -44,6 +47,9 @@ export interface ScheduleOptions extends SeriesOptions, Pick<TakeOptions, 'clust
 
 export class SnapshotSchedule {
   readonly #options: ScheduleOptions;
+  readonly #neighbors: Neighbors;
+  readonly #startedEmpty: boolean;
+  #loggedConflict: string | undefined;
   #stored: StoredSchedule = { row: undefined, revision: 0 };
   #series: Series | undefined;
   #folder: SnapshotFolder | undefined;
@@ -54,6 +60,8 @@ export class SnapshotSchedule {
 
   constructor(options: ScheduleOptions) {
     this.#options = options;
+    this.#neighbors = new Neighbors(options);
+    this.#startedEmpty = this.#isEmpty();
     const pause = servicesOf(options.storage).get(SnapshotPause);
     if (pause !== undefined && !options.copiesArchives) pause.savedAt = (topic) => this.#savedAt(topic);
   }
@@ -100,7 +108,8 @@ export class SnapshotSchedule {
     if (clock.monotonic() < this.#dueAt) return;
     const owner = this.row?.node ?? node;
     if (owner !== node && (await this.#options.isWorking(owner).catch(() => false))) return;
-    if (this.#series === undefined) await this.#record({});
+    if (this.row === undefined) await this.#record({ isNew: this.#startedEmpty && !(await readOrigin(meta)) });
+    else if (this.#series === undefined) await this.#record({});
     this.#dueAt = clock.monotonic() + everyMs;
     try {
       await this.#options.withStore((store) => this.#takeNext(new SnapshotFolder(store, this.#options.cluster)));
@@ -120,13 +129,33 @@ export class SnapshotSchedule {
   async #makeRoom(isFull: boolean): Promise<void> {
     const series = this.#series;
     if (isFull) this.#series = undefined;
-    await this.#options.withStore(async (store) =>
-      series?.prune(new SnapshotFolder(store, this.#options.cluster), isFull),
-    );
+    await this.#options.withStore(async (store) => {
+      if (series !== undefined && (await this.#mayWrite(store)))
+        await series.prune(new SnapshotFolder(store, this.#options.cluster), isFull);
+    });
+  }
+
+  /** The snapshots of a replaced cluster, or of a node that has lost its disk, would make `--latest` ambiguous. */
+  async #mayWrite(store: BlobStore): Promise<boolean> {
+    const found = await this.#neighbors.survey(store, this.row, this.#failures > 0);
+    if (!isDeepStrictEqual({ ...this.row, ...found }, this.row)) await this.#record({ ...found });
+    const { conflict, successor, newest } = this.row ?? {};
+    if (conflict !== undefined && conflict !== this.#loggedConflict) this.#options.logger.warn({}, conflict);
+    this.#loggedConflict = conflict;
+    if (successor === undefined && (conflict === undefined || newest !== undefined || !this.#isEmpty())) return true;
+    this.#series = undefined;
+    this.#failures = 0;
+    if (this.row?.error !== undefined) await this.#record({ error: undefined });
+    return false;
+  }
+
+  #isEmpty(): boolean {
+    return [...this.#options.storage.topics()].every(({ internal }) => internal);
   }
 
   async #takeNext(folder: SnapshotFolder): Promise<void> {
     this.#folder = folder;
+    if (!(await this.#mayWrite(folder.store))) return;
     this.#series ??= await this.#resume(folder);
     const series = this.#series;
     const taken = await series.take(await clusterFields({ ...this.#options, ...(await this.#options.engines()) }));
@@ -137,28 +166,30 @@ export class SnapshotSchedule {
     const hasFiles = usesTableDirectory(await readTableRows(this.#options.meta));
     const omits = hasFiles ? 'tables.dir, which may be on one of those disks' : undefined;
     const newest = { name, takenAt, bytes, newBytes, omits, ...stale, isDamaged: hasDamage() };
-    const names = await this.#publish(folder, taken.manifest, series.previous);
-    if (
-      series.inventory.readMarks(names).some((file) => taken.files.has(file)) ||
-      (await series.inventory.verifyHidden(folder, names, taken.files.keys(), this.#options.signal))
-    ) {
-      await folder.store.delete(folder.path('manifests', name));
-      throw snapshotDisturbedError('a stored file is damaged, so the next attempt copies its data again');
-    }
+    if (!(await this.#mayWrite(folder.store))) return;
+    const names = await this.#publish(folder, series, taken);
     await this.#record({ newest, ...(this.#failures > 0 && { error: undefined }) });
     series.previous = taken.manifest;
     this.#failures = 0;
+    if (!(await this.#mayWrite(folder.store))) return;
     const error = await series
       .maintain(folder, taken, names)
-      .then(() => this.#pruneReplaced(folder.store, taken))
+      .then(() => (series.inventory.refusal === undefined ? this.#pruneReplaced(folder.store, taken) : undefined))
       .catch((cause: unknown) => `old snapshots cannot be verified or pruned: ${errorMessage(cause)}`);
     if (this.#options.signal.aborted) return;
     if (hasDamage() && !newest.isDamaged) this.#dueAt = 0;
-    const { damagedFiles } = series.inventory;
-    if (error !== this.row?.error || damagedFiles + (this.row?.damagedFiles ?? 0) > 0)
+    const { damagedFiles, refusal: unpruned } = series.inventory;
+    if (unpruned !== undefined && this.row?.unpruned === undefined)
+      this.#options.logger.warn({ why: unpruned }, 'expired snapshots cannot be deleted');
+    if (
+      error !== this.row?.error ||
+      unpruned !== this.row?.unpruned ||
+      damagedFiles + (this.row?.damagedFiles ?? 0) > 0
+    )
       await this.#record({
         newest: { ...newest, isDamaged: hasDamage() },
         error,
+        unpruned,
         damagedFiles,
         damaged: [...damaged].slice(0, MAX_NAMED),
       });
@@ -184,18 +215,28 @@ export class SnapshotSchedule {
     return series;
   }
 
-  /** `snapshot delete` lists after it has deleted, and this after it has written, so one of them sees the other. */
-  async #publish(
-    folder: SnapshotFolder,
-    manifest: SnapshotManifest,
-    previous?: SnapshotManifest,
-  ): Promise<Set<string>> {
-    this.#options.signal.throwIfAborted();
-    await folder.putManifest(manifest);
-    const names = new Set([manifest.name, ...(await folder.store.list(folder.path('manifests')))]);
-    if (previous === undefined || names.has(previous.name)) return names;
-    this.#series = undefined;
-    await folder.store.delete(folder.path('manifests', manifest.name));
+  /**
+   * `snapshot delete` lists after it has deleted, and this after it has written, so one of them sees the other.
+   * @returns the folder of the manifests, if it was listed
+   */
+  async #publish(folder: SnapshotFolder, series: Series, { manifest, files }: Taken): Promise<Set<string> | undefined> {
+    const { signal } = this.#options;
+    const { inventory, previous } = series;
+    const pathOf = ({ name }: SnapshotManifest): string => folder.path('manifests', name);
+    const isWhole = !(await inventory.findMissing(folder, files.keys()));
+    signal.throwIfAborted();
+    if (isWhole) await folder.putManifest(manifest);
+    const names = (await inventory.list(folder))?.add(manifest.name);
+    const isDeleted = previous && !(names?.has(previous.name) ?? (await folder.store.get(pathOf(previous), 1)));
+    const isDamaged = async (listed: ReadonlySet<string>): Promise<boolean> =>
+      inventory.readMarks(listed).some((file) => files.has(file)) ||
+      (await inventory.verifyHidden(folder, listed, files.keys(), signal));
+    if (isWhole && !isDeleted && !(names && (await isDamaged(names)))) return names;
+    if (isDeleted) this.#series = undefined;
+    // if it stays, the next attempt supersedes it
+    if (isWhole) await folder.store.delete(pathOf(manifest)).catch(() => {});
+    if (!isDeleted)
+      throw snapshotDisturbedError('a stored file is missing or damaged, so the next attempt copies its data again');
     await this.#record({ newest: undefined });
     throw snapshotDisturbedError(`snapshot ${previous.name} was deleted, so the next one copies everything`);
   }

@@ -73,7 +73,7 @@ export class Series {
   /** @param folder returns the folder in the store as it is open now */
   constructor(options: SeriesOptions, folder: () => SnapshotFolder) {
     const store = async (name: string, bytes: Uint8Array, contentBytes: number): Promise<void> => {
-      await folder().store.put(folder().path('packs', name), bytes);
+      await folder().put(folder().path('packs', name), bytes);
       this.#sizes.set(name, contentBytes);
       this.#newBytes += bytes.length;
     };
@@ -122,9 +122,16 @@ export class Series {
     return { manifest, stale, files, level };
   }
 
-  /** Call it once Meta names the snapshot, because no later one can then need a file that it has dropped. */
-  async maintain(folder: SnapshotFolder, { manifest, files, level }: Taken, names: ReadonlySet<string>): Promise<void> {
-    const { clock, everyMs, keepMs } = this.#options;
+  /**
+   * Call it once Meta names the snapshot, because no later one can then need a file that it has dropped.
+   * @param names the result of {@link Inventory.list}
+   */
+  async maintain(
+    folder: SnapshotFolder,
+    { manifest, files, level }: Taken,
+    names?: ReadonlySet<string>,
+  ): Promise<void> {
+    const { clock, everyMs } = this.#options;
     const { inventory } = this;
     this.#files = files;
     const isDaily = level >= DAILY_LEVEL;
@@ -135,7 +142,7 @@ export class Series {
       if (levelOf(file) < level || (isDaily && isShared(file) && bytes !== this.#sizes.get(file)))
         this.#merging.packs.add(file);
     inventory.add(manifest, files.keys());
-    await inventory.update(folder, names);
+    if (names !== undefined) await inventory.update(folder, names);
     inventory.addOrphans(dropped);
     const known = inventory.damaged.size;
     const checkStore: CheckStore = async () => void (await folder.manifest(manifest.name));
@@ -145,15 +152,17 @@ export class Series {
     if (isDaily || !this.#hasListed || inventory.damaged.size > known)
       await inventory.compareWithListing(folder, manifest.takenAt);
     this.#hasListed = true;
-    await inventory.prune(folder, manifest, Math.min(deletionTime(clock), manifest.takenAt), keepMs);
+    if (names !== undefined) await inventory.prune(folder, manifest, Math.min(deletionTime(clock), manifest.takenAt));
   }
 
   /** After a failure, since the store may be full. Meta must still name this node. */
   async prune(folder: SnapshotFolder, isAbandoned: boolean): Promise<void> {
     const now = deletionTime(this.#options.clock);
-    await this.inventory.update(folder, new Set(await folder.store.list(folder.path('manifests'))));
+    const names = await this.inventory.list(folder);
+    if (names === undefined) return;
+    await this.inventory.update(folder, names);
     if (isAbandoned) await this.inventory.compareWithListing(folder, now);
-    await this.inventory.prune(folder, this.previous, now, this.#options.keepMs);
+    await this.inventory.prune(folder, this.previous, now);
   }
 
   /** All pauses of a snapshot together take at most half of the interval, however long the copy takes. */

@@ -235,6 +235,18 @@ test('verify marks every file with a bad sector, not only the first', async () =
   expect([await keysOf(restored, 'orders'), await keysOf(restored, 'many')]).toEqual([['precious'], ['0', 'second']]);
 });
 
+test('verify lists a bad sector together with the checksum damage that it finds', async () => {
+  const { backup, write, holding, take } = await withManualSnapshot();
+  await write('many', 'second');
+  await take('two');
+  failReads(backup, holding('second')[0]);
+  backup.files.get(holding('precious')[0])[70] ^= 1;
+  expect(await verifyNewest(backup)).toEqual([
+    { what: expect.stringMatching(/^many\/0/), problem: 'could not be read: bad' },
+    { what: expect.stringMatching(/^orders\/0/), problem: expect.stringContaining('checksum') },
+  ]);
+});
+
 test.each([1, 2, 3])('a list that can be read only %i times causes no unreported loss', async (reads) => {
   const { backup, clock, storage, write, pass, holding, manual } = await open({ orders: {} }, { everyMs: DAY });
   await pass();

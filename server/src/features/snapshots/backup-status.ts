@@ -29,6 +29,8 @@ export function backupStatus(evidence: BackupEvidence, archives: readonly Archiv
   const everything = 'everything that is not in an archive or a manual snapshot';
   if (settings.every === undefined) return { isAtRisk: false, detail: `${everything}: snapshots.every is not set` };
   if (row === undefined) return { isAtRisk: true, detail: 'could not tell: the schedule has not been read yet' };
+  if (row.conflict !== undefined)
+    return { isAtRisk: true, detail: "could not tell: the store has another cluster's snapshots; see the warning" };
   if (row.newest === undefined) return { isAtRisk: true, detail: `${everything}: there is no scheduled snapshot yet` };
 
   const { takenAt, isDamaged, stale, staleShards, omits } = row.newest;
@@ -48,7 +50,7 @@ export function backupStatus(evidence: BackupEvidence, archives: readonly Archiv
     if (!archives.some(({ checkedAt = 0 }) => now - checkedAt < MAX_CHECK_AGE_MS))
       return unknown('the archives have not passed a recent check; run archive status');
   }
-  const isAtRisk = backupWarnings(evidence).length > 0;
+  const isAtRisk = backupWarnings(evidence).some(({ code }) => code === 'BACKUP_AT_RISK');
   if (settings.dir !== undefined) return unknown('snapshots.dir may be on one of those disks', isAtRisk);
   if (omits !== undefined) return unknown(`snapshots lack ${omits}`, isAtRisk);
   const [worst] = stale;
@@ -61,17 +63,22 @@ export function backupStatus(evidence: BackupEvidence, archives: readonly Archiv
 /** The archives have warnings of their own. */
 export function backupWarnings({ settings: { every }, row, now, uptimeMs }: BackupEvidence): Problem[] {
   if (every === undefined) return [];
-  const { newest, error, damagedFiles = 0 } = row ?? {};
+  const { newest, error, unpruned, conflict, successor, damagedFiles = 0 } = row ?? {};
   const ageMs = newest === undefined ? uptimeMs : now - newest.takenAt;
   const worst = newest?.stale[0];
-  return [
-    ageMs > 2 * every + GRACE_MS && `overdue: no snapshot for ${ageText(ageMs)}`,
+  const isSuspended = successor !== undefined || (conflict !== undefined && newest === undefined);
+  const warnings: Problem[] = [
+    conflict !== undefined && `${successor === undefined ? 'suspect' : 'stopped'}: ${conflict}`,
+    !isSuspended && ageMs > 2 * every + GRACE_MS && `overdue: no snapshot for ${ageText(ageMs)}`,
     error !== undefined && `failing: ${error}`,
     worst &&
       `incomplete: ${pluralize(newest.staleShards, 'shard')} could not be read, such as ${worst.topic}/${worst.shard}: ${worst.problem}`,
     (newest?.isDamaged || damagedFiles > 0) &&
       `damaged: ${newest?.isDamaged ? 'the newest' : 'an older'} snapshot has missing or corrupt files. Run snapshot verify with the names from snapshot ls`,
   ].flatMap((what) => (what ? { code: 'BACKUP_AT_RISK', where: 'snapshots', detail: `the backup is ${what}` } : []));
+  if (unpruned === undefined) return warnings;
+  const detail = `snapshots continue, but expired ones cannot be deleted: ${unpruned}`;
+  return [...warnings, { code: 'BACKUP_NOT_PRUNED', where: 'snapshots', detail }];
 }
 
 /** Rounds up, so that a loss is never understated. */

@@ -26,8 +26,14 @@ export const ERRORS: Explanations = {
     todo: 'Use another snapshot, or restore the file from a backup. If the cluster still runs, use `snapshot verify` to keep the damage out of later snapshots.',
   },
   BACKUP_AT_RISK: {
-    means: 'Scheduled snapshots are overdue, failing, incomplete or damaged. `status` shows what would be lost.',
+    means:
+      'Scheduled snapshots are overdue, failing, incomplete or damaged, or another cluster in their store has replaced this one or may hold its lost data. `status` shows what would be lost.',
     todo: 'Repair the store or the shard that the warning names; the cluster retries, and copies damaged data again. The warning about an older snapshot ends when that snapshot expires or is deleted.',
+  },
+  BACKUP_NOT_PRUNED: {
+    means:
+      'The store refuses to delete expired snapshots. New ones are still taken, so the store grows and keeps deleted records.',
+    todo: 'Allow deletions below the snapshot location. A write-once bucket is pruned as its retention period ends.',
   },
   DATA_NOT_EMPTY: {
     means: '`snapshot restore` found data in the data directory, the metadata or the storage of an engine.',

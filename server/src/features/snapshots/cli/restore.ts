@@ -3,8 +3,10 @@ import type { Config } from '@robustmq/core/config';
 import { clientPorts } from '@robustmq/core/internal';
 import {
   allSnapshotsIn,
+  around,
   type ChosenSnapshot,
   type Continuation,
+  describingClusters,
   newestSnapshot,
   type TableRestored,
   timeOfName,
@@ -34,6 +36,9 @@ const CAUSES: Readonly<Record<Unrestored['cause'], string>> = {
   damaged: "the snapshot's copy is damaged; transactions that were open there are hidden",
   unread: 'the snapshot could not read the shard',
 };
+
+/** Of each cluster's scheduled snapshots, on each side of the wanted time. */
+const MAX_READ = 1000;
 
 type Engines = ReadonlyMap<string, EngineInstance>;
 
@@ -146,8 +151,9 @@ async function choose(
     const folder = await folderOf(store, name, flags.get('cluster'));
     return { folder, manifest: await folder.manifest(name), damaged: [] };
   }
-  const listed = await allSnapshotsIn(await foldersIn(store, flags.get('cluster')));
-  const chosen = newestSnapshot(listed, until);
+  const listed = await allSnapshotsIn(await foldersIn(store, flags.get('cluster')), around(until, MAX_READ));
+  const folders = [...new Set(listed.map(({ folder }) => folder))];
+  const chosen = await describingClusters(folders, () => newestSnapshot(listed, until));
   const unreadable = listed.filter(({ manifest }) => manifest instanceof RobustError);
   for (const { name: other, manifest } of unreadable) {
     const code = 'code' in manifest && manifest.code;

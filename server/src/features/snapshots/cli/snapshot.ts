@@ -1,7 +1,12 @@
 import { isIPv6 } from 'node:net';
 import { RobustError, systemClock } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
-import { allSnapshotsIn, isDamageRecorded, surplusSnapshots } from '@robustmq/core/internal/snapshot';
+import {
+  allSnapshotsIn,
+  describingClusters,
+  isDamageRecorded,
+  surplusSnapshots,
+} from '@robustmq/core/internal/snapshot';
 import {
   foldersIn,
   onlyFolder,
@@ -178,7 +183,8 @@ const prune: Command = {
     return withStore(call, async (store, config) => {
       const folders = await foldersIn(store, call.flags.get('cluster'));
       const running = folders.length > 1 && !call.flags.has('dir') ? await runningCluster(call, config) : undefined;
-      const folder = folders.find(({ cluster }) => cluster === running) ?? onlyFolder(folders);
+      const own = folders.find(({ cluster }) => cluster === running);
+      const folder = own ?? (await describingClusters(folders, () => onlyFolder(folders)));
       if (folder === undefined)
         return printResult(call, { deleted: [], files: 0 }, () => 'There is nothing to delete\n');
       if (keep === undefined) return pruneAndPrint(folder, [], call);

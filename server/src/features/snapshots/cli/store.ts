@@ -8,7 +8,7 @@ import {
   systemRandom,
 } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
-import { allSnapshotsIn } from '@robustmq/core/internal/snapshot';
+import { lastSnapshot } from '@robustmq/core/internal/snapshot';
 import { folderOf, foldersIn, type SnapshotFolder } from '@robustmq/core/snapshot';
 import { type Call, CONFIG_FLAGS, type Flag, JSON_FLAG } from '../../../cli/command.ts';
 import { configure } from '../../../cli/configure.ts';
@@ -50,9 +50,12 @@ export async function withStore<T>(call: Call, run: (store: BlobStore, config: C
   );
 }
 
-/** The name of a cluster's newest snapshot, if the configured store is reachable and has one. */
+/** The name of a cluster's newest readable snapshot, if the configured store is reachable and has one. */
 export function findSnapshot({ io }: Call, config: Config, cluster: string): Promise<string | undefined> {
-  const find = async (store: BlobStore) => (await allSnapshotsIn(await foldersIn(store, cluster))).at(-1)?.name;
+  const find = async (store: BlobStore): Promise<string | undefined> => {
+    const [folder] = await foldersIn(store, cluster);
+    return folder && (await lastSnapshot(folder))?.name;
+  };
   return withSnapshotStore(config, { ...SYSTEM_DEPENDENCIES, signal: io.signal }, find).catch(() => undefined);
 }
 
