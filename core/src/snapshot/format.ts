@@ -48,6 +48,8 @@ export interface SnapshotManifest {
   readonly scheduled?: number;
   /** How many shards could not be read, and have older records than the others. */
   readonly staleShards?: number;
+  /** @internal It has no topics, and its node may have lost those of another cluster in the store. */
+  readonly isBlank?: true;
   /** By instance with manifests: the cluster's folder in its store. */
   readonly archives?: Readonly<Record<string, string>>;
   readonly origin?: Origin | undefined;

@@ -42,12 +42,14 @@ export async function nextOrigin(
 
 /**
  * The newest readable snapshot up to a time. If a drill or a replaced cluster took it, only the user knows which
- * cluster is production.
+ * cluster is production. A node that has lost its disk does not count while it is empty.
  * @param listed oldest first
  * @throws INVALID_ARGUMENT
  */
 export function newestSnapshot(listed: readonly ListedSnapshot[], until: number): ChosenSnapshot | undefined {
-  const all = listed.flatMap(({ folder, manifest }) => (manifest instanceof RobustError ? [] : { folder, manifest }));
+  const read = listed.flatMap(({ folder, manifest }) => (manifest instanceof RobustError ? [] : { folder, manifest }));
+  const isShared = listed.some(({ folder }) => folder !== listed[0]?.folder);
+  const all = read.filter(({ manifest }) => !(isShared && manifest.isBlank));
   // its clock was ahead
   const isMisdated = ({ folder, manifest: { scheduled = Infinity } }: ChosenSnapshot, at: number): boolean =>
     all.slice(0, at).some((other) => other.folder === folder && (other.manifest.scheduled ?? 0) > scheduled);

@@ -42,7 +42,6 @@ test.each([
   ['a damaged snapshot', { newest: { isDamaged: true } }, /^could not tell/, ['damaged']],
   ['a failing store', { row: { error: 'secret' } }, /^could not tell/, ['failing']],
   ['a silent cluster beside it', { row: { conflict: 'secret' } }, /^could not tell/, ['suspect']],
-  ['nothing but a silent cluster', { row: { conflict: 'secret', newest: undefined } }, /^could not tell/, ['suspect']],
   ['a successor', { row: { conflict: 'x', successor: 'x' }, newest: { takenAt: 0 } }, /^could not tell/, ['stopped']],
   ['a snapshot from the future', { newest: { takenAt: NOW + HOUR_MS } }, /^could not tell/, []],
   ['unchecked archives', { archives: [{ hasDamage: false }] }, /^could not tell/, []],

@@ -40,6 +40,7 @@ test.each(['dir', 'engine'])('a node that has lost its disk warns, and its comma
     expect(await empty.metrics.text()).toMatch(/^robust_backup_at_risk 1/m);
     expect(logged.filter((text) => text.includes('snapshot restore'))).toHaveLength(1);
     const [, words] = /`robust-server snapshot (.*)`/.exec(await statusOf(empty));
+    await nextSnapshot(empty);
     await empty.stop();
     expect(await site.run('restore', '--latest', '--data', 'drill')).toMatchObject({ code: 0 });
     expect(await site.run(...words.split(' '), '--data', 'new')).toMatchObject({ code: 0 });
@@ -47,6 +48,8 @@ test.each(['dir', 'engine'])('a node that has lost its disk warns, and its comma
     await nextSnapshot(restored);
     expect(await recordsOf(restored, 'orders')).toEqual(['0 a']);
     expect(await statusOf(restored)).not.toContain('BACKUP_AT_RISK');
+    const { out } = await site.run('restore', '--latest', '--data', 'again', '--json');
+    expect(JSON.parse(out).snapshot.cluster).toBe(restored.clusterId);
   }),
 );
 

@@ -300,6 +300,7 @@ export class Inventory {
     if (isGood) return;
     this.damaged.add(file);
     if (!this.#marked.has(file)) await folder.marks.add(file);
+    this.#marked.add(file);
   }
 }
 

@@ -67,13 +67,15 @@ export class Neighbors {
       if (isNew ? await mayBeProduction(folder, manifest) : before?.takenAt === takenAt)
         found.push({ cluster: other, takenAt });
     }
+    // a snapshot from a clock that was far ahead must not warn until that time
+    const ageOf = ({ takenAt }: Predecessor): number => Math.abs(clock.wall() - takenAt);
     const successor = successors.get(cluster);
     const predecessors = found
-      .filter((one) => !successors.has(one.cluster) && clock.wall() - one.takenAt < RECENT_MS)
+      .filter((one) => !successors.has(one.cluster) && ageOf(one) < RECENT_MS)
       .sort((a, b) => b.takenAt - a.takenAt)
       .slice(0, MAX_PREDECESSORS);
     // a running neighbor soon proves itself
-    const isPending = predecessors.some(({ takenAt }) => clock.wall() - takenAt < SURVEY_MS);
+    const isPending = predecessors.some((one) => ageOf(one) < SURVEY_MS);
     this.#dueAt = now + (isPending ? everyMs / 2 : Math.min(SURVEY_ROUNDS * everyMs, SURVEY_MS));
     return folders && { isNew: false, successor, predecessors, conflict: conflictText(successor, predecessors) };
   }

@@ -61,7 +61,7 @@ export class SnapshotSchedule {
   constructor(options: ScheduleOptions) {
     this.#options = options;
     this.#neighbors = new Neighbors(options);
-    this.#startedEmpty = this.#isEmpty();
+    this.#startedEmpty = [...options.storage.topics()].every(({ internal }) => internal);
     const pause = servicesOf(options.storage).get(SnapshotPause);
     if (pause !== undefined && !options.copiesArchives) pause.savedAt = (topic) => this.#savedAt(topic);
   }
@@ -135,22 +135,18 @@ export class SnapshotSchedule {
     });
   }
 
-  /** The snapshots of a replaced cluster, or of a node that has lost its disk, would make `--latest` ambiguous. */
+  /** False if another cluster has replaced this one. It now prunes this folder, and `--latest` must mean it. */
   async #mayWrite(store: BlobStore): Promise<boolean> {
     const found = await this.#neighbors.survey(store, this.row, this.#failures > 0);
     if (!isDeepStrictEqual({ ...this.row, ...found }, this.row)) await this.#record({ ...found });
-    const { conflict, successor, newest } = this.row ?? {};
+    const { conflict, successor } = this.row ?? {};
     if (conflict !== undefined && conflict !== this.#loggedConflict) this.#options.logger.warn({}, conflict);
     this.#loggedConflict = conflict;
-    if (successor === undefined && (conflict === undefined || newest !== undefined || !this.#isEmpty())) return true;
+    if (successor === undefined) return true;
     this.#series = undefined;
     this.#failures = 0;
     if (this.row?.error !== undefined) await this.#record({ error: undefined });
     return false;
-  }
-
-  #isEmpty(): boolean {
-    return [...this.#options.storage.topics()].every(({ internal }) => internal);
   }
 
   async #takeNext(folder: SnapshotFolder): Promise<void> {
@@ -158,7 +154,8 @@ export class SnapshotSchedule {
     if (!(await this.#mayWrite(folder.store))) return;
     this.#series ??= await this.#resume(folder);
     const series = this.#series;
-    const taken = await series.take(await clusterFields({ ...this.#options, ...(await this.#options.engines()) }));
+    const fields = await clusterFields({ ...this.#options, ...(await this.#options.engines()) });
+    const taken = await series.take(fields, this.row?.conflict !== undefined);
     const { name, takenAt, bytes, newBytes } = taken.manifest;
     const stale = { staleShards: taken.stale.length, stale: taken.stale.slice(0, MAX_NAMED) };
     const { damaged } = series.inventory;

@@ -47,6 +47,8 @@ export interface Taken {
   readonly level: number;
 }
 
+type ClusterFields = Pick<SnapshotManifest, 'cluster' | 'server' | 'archives' | 'origin'>;
+
 interface Copied {
   readonly takenAt: number;
   readonly topics: readonly TopicAtCut[];
@@ -92,7 +94,7 @@ export class Series {
   }
 
   /** Stores everything but the manifest. */
-  async take(fields: Pick<SnapshotManifest, 'cluster' | 'server' | 'archives' | 'origin'>): Promise<Taken> {
+  async take(fields: ClusterFields, hasPredecessor: boolean): Promise<Taken> {
     const { clock, copiesArchives } = this.#options;
     const { damaged, sequence } = this.inventory;
     await this.#flush();
@@ -119,7 +121,8 @@ export class Series {
     const counts = { newBytes: this.#newBytes, ...(stale.length > 0 && { staleShards: stale.length }) };
     const manifest = { name: `auto-${nameAt(takenAt)}`, ...fields, takenAt, scheduled, rows, ...lists, ...counts };
     this.#newBytes = 0;
-    return { manifest, stale, files, level };
+    const isBlank = hasPredecessor && copied.topics.every(({ internal }) => internal);
+    return { manifest: { ...manifest, ...(isBlank && { isBlank }) }, stale, files, level };
   }
 
   /**

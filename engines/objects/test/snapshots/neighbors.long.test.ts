@@ -28,24 +28,28 @@ async function startBeside(other, { size = 1, afterMs = MINUTE, before = () => {
   return { cluster, backup, clock, createTopic, conflict: async () => (await backup.row()).conflict };
 }
 
-test.each([1, 3])('%i empty nodes beside a stopped cluster name the restore, and store nothing', async (size) => {
-  const old = await withOrders();
-  const { cluster, backup, clock, conflict } = await startBeside(old, { size });
-  const command = `snapshot restore --latest --old-cluster-is-gone --cluster ${old.backup.id}`;
-  expect(await conflict()).toContain(command);
-  const { id, process } = cluster.nodes.get((await backup.row()).node);
-  process.kill();
-  if (size === 1) await cluster.start(id);
-  await clock.advance(5 * MINUTE);
-  expect([await conflict(), filesOf(backup)]).toEqual([expect.stringContaining(command), []]);
-  expect(await keysOf(await backup.restored(), 'orders')).toEqual(['precious']);
-});
+test.each([1, 3])(
+  '%i empty nodes beside a stopped cluster name the restore, and --latest ignores them',
+  async (size) => {
+    const old = await withOrders();
+    const { cluster, backup, clock, conflict } = await startBeside(old, { size });
+    const command = `snapshot restore --latest --old-cluster-is-gone --cluster ${old.backup.id}`;
+    expect(await conflict()).toContain(command);
+    const { id, process } = cluster.nodes.get((await backup.row()).node);
+    process.kill();
+    if (size === 1) await cluster.start(id);
+    await clock.advance(5 * MINUTE);
+    expect(await conflict()).toContain(command);
+    expect(await keysOf(await backup.restored(), 'orders')).toEqual(['precious']);
+    expect((await backup.restored({ from: backup.id })).manifest.cluster).toBe(backup.id);
+  },
+);
 
-test('its topics are backed up all the same, and the warning ends after a week', async () => {
+test('with a topic it counts for --latest, and the warning ends after a week', async () => {
   const { backup, clock, conflict, createTopic } = await startBeside(await withOrders());
   await createTopic();
   await clock.advance(MINUTE);
-  expect((await backup.row()).newest).toBeDefined();
+  await expect(backup.restored()).rejects.toThrow('ambiguous');
   await clock.skipTo(6 * DAY);
   expect(await conflict()).toBeDefined();
   await clock.skipTo(8 * DAY);
@@ -69,7 +73,7 @@ test.each(['', 'manifests'])('the warning outlasts a store that denies access to
   await clock.advance(15 * MINUTE);
   backup.before = () => {};
   await clock.advance(15 * MINUTE);
-  expect([await conflict(), filesOf(backup)]).toEqual([expect.stringContaining('snapshot restore'), []]);
+  expect(await conflict()).toContain('snapshot restore');
 });
 
 test('two running clusters share a store without a warning, from the next snapshot of the first', async () => {

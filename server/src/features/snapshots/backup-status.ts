@@ -66,10 +66,9 @@ export function backupWarnings({ settings: { every }, row, now, uptimeMs }: Back
   const { newest, error, unpruned, conflict, successor, damagedFiles = 0 } = row ?? {};
   const ageMs = newest === undefined ? uptimeMs : now - newest.takenAt;
   const worst = newest?.stale[0];
-  const isSuspended = successor !== undefined || (conflict !== undefined && newest === undefined);
   const warnings: Problem[] = [
     conflict !== undefined && `${successor === undefined ? 'suspect' : 'stopped'}: ${conflict}`,
-    !isSuspended && ageMs > 2 * every + GRACE_MS && `overdue: no snapshot for ${ageText(ageMs)}`,
+    successor === undefined && ageMs > 2 * every + GRACE_MS && `overdue: no snapshot for ${ageText(ageMs)}`,
     error !== undefined && `failing: ${error}`,
     worst &&
       `incomplete: ${pluralize(newest.staleShards, 'shard')} could not be read, such as ${worst.topic}/${worst.shard}: ${worst.problem}`,
