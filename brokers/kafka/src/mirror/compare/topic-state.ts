@@ -18,7 +18,7 @@ export const STATE_RECORDS: ReadonlyMap<string, { readonly key: RegExp; readonly
 ]);
 
 const MAX_LIVE_KEYS = 200_000;
-const ID_OR_NAME = /[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}|(?<="(?:topic|filter)":")(?:[^"\\]|\\.)+/g;
+const ID_OR_NAME = /(?<="(?:topic|filter)":")(?:[^"\\]|\\.)+|[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/g;
 const SHARED_SUBSCRIPTION = /^\$share\/[^/]+\//;
 
 /** By topic name. For {@link QUEUES}, the offset in each shard below which the AMQP queue has finished all messages. */
