@@ -17,7 +17,7 @@ beforeEach(() => {
 });
 const FOREVER = { orders: { retention: { ms: -1 } } };
 
-/** Applies a bucket's rules, and counts the requests. `lockedMs` is how long a file can be neither replaced nor deleted. */
+/** Applies a bucket's rules, and counts the requests. For `lockedMs`, a file can be neither replaced nor deleted. */
 function restrict({ backup, clock }, { lockedMs = 0, mayDelete = true, maxVersions = Infinity } = {}) {
   const rules = { lockedMs, mayDelete, putAt: new Map(), versions: new Map(), requests: 0 };
   backup.before = (method, name) => {
