@@ -7,7 +7,7 @@ const withSuffix = (pattern: string): string => `${pattern}.long.test.ts`;
 export const LONG_IN_CI: readonly string[] = [
   '{core,meta,proto,server,tables,brokers/*,engines/segment-store}/test/**/*',
   'engines/journal/test/{journal,sim/sim}',
-  'engines/objects/test/{archive,copies/takeover,forgotten-commit,pack-files,year/lost-disks}',
+  'engines/objects/test/{archive,copies/takeover,copies/write-once,copies/store-mistakes,forgotten-commit,pack-files,year/lost-disks}',
   'engines/objects/test/snapshots/*',
   'test/{launcher,suites,packed/api-report,packed/oldest-node}',
 ].map(withSuffix);

@@ -22,11 +22,11 @@ import { blobsIn } from './blobs.ts';
 import { clustersIn, findSingleCluster, LIST_PAGE_SIZE } from './clusters.ts';
 import { openImage } from './image/image-reader.ts';
 import { IndexCache } from './image/index-cache.ts';
-import { MANIFEST_PREFIX, MARKER_OBJECT, manifestObject, ObjectNames, SCHEMAS_OBJECT } from './keys.ts';
+import { MANIFEST_PREFIX, MARKER_OBJECT, manifestObject, markerAfter, ObjectNames, SCHEMAS_OBJECT } from './keys.ts';
 import { leasedStore } from './lease.ts';
 import { type ListedLog, type LogScan, scanLogs } from './log/log-scan.ts';
 import { adoptRuns, isRunsPlace, openRuns } from './log/restored-runs.ts';
-import { MARKER_BYTES, markerAfterRestore, uidOfMarker } from './marker.ts';
+import { lastMarker, MARKER_BYTES, markerAfterRestore, uidOfMarker } from './marker.ts';
 import {
   ADOPTED_SESSION_NAME,
   checkpointKey,
@@ -42,6 +42,7 @@ import {
 import { operatorStore } from './operator-store.ts';
 import { appendedKey, readsOf } from './read/appended.ts';
 import { PieceCache } from './read/piece-cache.ts';
+import { newestSchemasKey } from './schemas-object.ts';
 import type { ObjectSettings } from './settings.ts';
 import { storeErrorKindOf } from './store/advice.ts';
 import type { ListedObject, ObjectInfo } from './store/port.ts';
@@ -149,18 +150,21 @@ class ObjectArchive implements ArchiveReader {
 
   async readSchemas(): Promise<Uint8Array | undefined> {
     // a user who may list only part of a bucket is denied access to a missing object
-    for await (const _ of this.#list(this.#names.keyOf(SCHEMAS_OBJECT)))
-      return await this.#get(SCHEMAS_OBJECT, MAX_SCHEMAS_BYTES);
-    return undefined;
+    const key = await newestSchemasKey(this.#list(this.#names.keyOf(SCHEMAS_OBJECT)));
+    return key === undefined ? undefined : await this.#get(key.slice(this.#names.root.length), MAX_SCHEMAS_BYTES);
   }
 
   async runningOwner(): Promise<string | undefined> {
+    const id = uidOfMarker(await this.#marker());
+    const store = leasedStore({ ...this.#world, store: this.#store, names: this.#names, settings: this.#settings, id });
+    return await runningOwner(store, this.#world);
+  }
+
+  async #marker(): Promise<string> {
     const mark = await this.#get(MARKER_OBJECT, MARKER_BYTES).catch((error: unknown) => {
       if (storeErrorKindOf(error) !== 'frozen') throw error;
     });
-    const id = uidOfMarker(mark ? Buffer.from(mark).toString() : this.cluster);
-    const store = leasedStore({ ...this.#world, store: this.#store, names: this.#names, settings: this.#settings, id });
-    return await runningOwner(store, this.#world);
+    return await lastMarker(this.#store, this.#names, mark ? Buffer.from(mark).toString() : this.cluster);
   }
 
   #get(object: string, maxBytes: number): Promise<Uint8Array | undefined> {
@@ -219,9 +223,10 @@ class ObjectArchive implements ArchiveReader {
   }
 
   async #restoredAt(): Promise<number> {
-    for await (const { bytes, putAt } of this.#list(this.#names.keyOf(MARKER_OBJECT)))
-      if (bytes > this.cluster.length) return putAt;
-    return 0;
+    let at = 0;
+    for await (const { key, bytes, putAt } of this.#list(this.#names.keyOf(MARKER_OBJECT)))
+      if (bytes > this.cluster.length && !key.includes(`/${MARKER_OBJECT}-`)) at = Math.max(at, putAt);
+    return at;
   }
 
   #scanLogs(): Promise<LogScan> {
@@ -298,7 +303,13 @@ class ObjectArchive implements ArchiveReader {
     };
     // record the marker in Meta first, so that an interrupted restore writes the same marker when it is repeated
     await put(false);
-    await this.#store.put(this.#names.keyOf(MARKER_OBJECT), [Buffer.from(mark)], uidOfMarker(mark));
+    const write = (object: string): Promise<void> =>
+      this.#store.put(this.#names.keyOf(object), [Buffer.from(mark)], uidOfMarker(mark));
+    await write(MARKER_OBJECT).catch(async (error: unknown) => {
+      if (!isStorageError(error, 'STORE_DENIED', 'STORE_MISCONFIGURED')) throw error;
+      const current = await this.#marker();
+      if (current !== mark) await write(markerAfter(uidOfMarker(current)));
+    });
     await put(true);
   }
 

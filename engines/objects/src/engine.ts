@@ -24,12 +24,13 @@ import type { Compaction } from './compaction.ts';
 import type { Environment } from './environment.ts';
 import type { Images } from './images.ts';
 import { ingest } from './ingest.ts';
-import { manifestObject, SCHEMAS_OBJECT } from './keys.ts';
+import { manifestObject } from './keys.ts';
 import type { GrowingFile } from './log/growing-file.ts';
 import type { LogWriter } from './log/log-writer.ts';
 import type { Window } from './log/window.ts';
 import { checkpointKey, SEGMENT_PREFIX, type SegmentRow, segmentKey, UNLISTED_PREFIX } from './meta/rows.ts';
 import { pendingErasure } from './pending-erasure.ts';
+import { putSchemas } from './schemas-object.ts';
 import type { FoundSegment, Segments } from './segment/segments.ts';
 import { ObjectWriter } from './segment/writer.ts';
 import type { RetryingStore } from './store/retrying.ts';
@@ -288,8 +289,7 @@ export class ObjectEngine implements StorageEngine {
 
   async #putSchemas(bytes: Uint8Array): Promise<void> {
     await this.#parts.ownership.deletable();
-    const { names, store, random } = this.#environment;
-    await store.put(names.keyOf(SCHEMAS_OBJECT), [bytes], random.uuid(), { overwrites: true });
+    await putSchemas(this.#environment, bytes);
   }
 
   async #deleteManifest(number: number): Promise<void> {

@@ -12,8 +12,8 @@ import { createHash } from 'node:crypto';
  *     probe/<node>-<session>-<uid>-<number>             temporary objects that test the store
  *     tmp/<node>-<session>-<uid>/                       a file store's incomplete files
  *     manifest/<number>                                 the contents of the archive
- *     schemas                                           a copy of the schema registry
- *     medium                                            the ownership marker
+ *     schemas, schemas-<number>                         a copy of the schema registry
+ *     medium, medium.<marker>                           the ownership marker
  *     lease/<marker>-generation-<slot>, -claim-<n>      tell the owner from its copies and backups
  *     medium-<uid>                                      identifies the store in which a missing marker was replaced
  */
@@ -79,6 +79,16 @@ const PROBE_OBJECT_COUNT = 8;
 /** A folder that is private to one session. */
 export function workFolder(session: string, uid: string): string {
   return `tmp/${session}-${shortUid(uid)}/`;
+}
+
+/** A higher number sorts first, so that the first page of a listing has the newest. */
+export function schemasObject(number: number): string {
+  return `${SCHEMAS_OBJECT}-${padded(Number.MAX_SAFE_INTEGER - number)}`;
+}
+
+/** Replaces the marker with this uid in a store that refuses to overwrite it. */
+export function markerAfter(uid: string): string {
+  return `${MARKER_OBJECT}.${uid}`;
 }
 
 export function manifestObject(number: number): string {

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { type Clock, isStorageError, type Random, type RetryingMeta, StorageError, sleep } from '@robustmq/core';
 import type { ObjectBackend } from './backend.ts';
-import { MARKER_OBJECT, type ObjectNames } from './keys.ts';
+import { MARKER_OBJECT, markerAfter, type ObjectNames } from './keys.ts';
 import { MEDIUM_KEY, type MediumRow, mediumCodec, OBJECT_PREFIX, objectCodec, SEGMENT_PREFIX } from './meta/rows.ts';
 import { storeErrorKindOf } from './store/advice.ts';
 import type { RetryingStore } from './store/retrying.ts';
@@ -18,6 +18,8 @@ const REREAD_AFTER_MS = 500;
 /** The keys of object rows begin with a hash, so the first rows are a random sample. */
 const SAMPLED_ROWS = 1000;
 const SAMPLED_OBJECTS = 3;
+/** A store that needs later markers refuses deletions too, so the check before each need not look for one. */
+const FOLLOW_INTERVAL_MS = 4 * 60_000;
 
 /**
  * Derives the marker's uid from its content, so that the marker can be identified when its body is no longer readable.
@@ -35,6 +37,22 @@ export function markerAfterRestore(
   { clock, random }: Pick<MarkerOptions, 'clock' | 'random'>,
 ): string {
   return `${cluster} restored ${new Date(clock.wall()).toISOString()} ${random.uuid()}`;
+}
+
+/** Follows the markers that restores have added, because the store refused to overwrite the one before. */
+export async function lastMarker(
+  store: RetryingStore,
+  names: ObjectNames,
+  mark: string,
+  options: RetryingOptions = {},
+): Promise<string> {
+  const key = names.keyOf(markerAfter(uidOfMarker(mark)));
+  const found = await store.getTail(key, MARKER_BYTES, { ...options, mayBeRefused: true }).catch((error: unknown) => {
+    // S3 denies access to a missing object if the user may not list the bucket
+    if (!isStorageError(error, 'SEGMENT_LOST') && storeErrorKindOf(error) !== 'denied') throw error;
+  });
+  const next = found ? Buffer.from(found.bytes).toString() : mark;
+  return next !== mark && next.includes(' restored ') ? await lastMarker(store, names, next, options) : mark;
 }
 
 /** Returns the id of the cluster that owns this instance's objects, generating it on first use. */
@@ -75,6 +93,7 @@ export class Marker {
   #stamp: string | undefined;
   /** The last marker that was read, unless it was this cluster's. */
   #foreign: string | undefined;
+  #followed: { readonly first: string; readonly last: string; readonly at: number } | undefined;
 
   constructor(options: MarkerOptions) {
     this.#options = options;
@@ -188,9 +207,16 @@ export class Marker {
    * a missing bucket.
    */
   async #read(row: MediumRow, options: RetryingOptions): Promise<string | undefined> {
-    const key = this.#options.names.keyOf(MARKER_OBJECT);
+    const { store, names, clock } = this.#options;
+    const key = names.keyOf(MARKER_OBJECT);
     try {
-      return Buffer.from((await this.#options.store.getTail(key, MARKER_BYTES, options)).bytes).toString();
+      const { bytes } = await store.getTail(key, MARKER_BYTES, options);
+      const first = Buffer.from(bytes).toString();
+      if (!row.marked && first === expectedMarker(row)) return first;
+      const at = clock.monotonic();
+      if (this.#followed?.first !== first || at - this.#followed.at >= FOLLOW_INTERVAL_MS)
+        this.#followed = { first, last: await lastMarker(store, names, first, options), at };
+      return this.#followed.last;
     } catch (error) {
       if (isStorageError(error, 'SEGMENT_LOST')) return undefined;
       if (storeErrorKindOf(error) === 'frozen' && (await this.#isOwnFrozenMarker(key, row, options)))

@@ -1,4 +1,4 @@
-import { type EngineContext, RetryingMeta, type StorageEngine, type StorageError } from '@robustmq/core';
+import { describeError, type EngineContext, RetryingMeta, type StorageEngine, type StorageError } from '@robustmq/core';
 import { type LeaseContext, registerPools } from '@robustmq/core/internal';
 import type { ObjectBackend } from './backend.ts';
 import { Compaction } from './compaction.ts';
@@ -81,6 +81,8 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       return keyOf(object);
     },
     health: (report) => health.update('store', report),
+    undeletable: (error) =>
+      health.warn('delete', error && `the store refuses deletions, so it keeps growing: ${describeError(error)}`),
   });
   const meta = new RetryingMeta(ctx.meta, clock);
   const giveUp = (): void => {

@@ -26,6 +26,7 @@ export interface RetryingParts {
   checkKey?(access: Access): string;
   /** Without it, the store's health is not tracked and no checks are sent. */
   health?(report: EngineHealth): void;
+  undeletable?(error: StorageError | undefined): void;
 }
 
 /** A truncated response may be the network's fault once or twice. After this many, the object is considered damaged. */
@@ -58,7 +59,7 @@ export class RetriedRequests {
     this.#parts = parts;
     this.#where = parts.store.where;
     this.#priorities = new Priorities(parts.settings, parts.clock);
-    this.#health = parts.health && new StoreHealth({ clock: parts.clock, report: parts.health, check });
+    this.#health = parts.health && new StoreHealth({ ...parts, report: parts.health, check });
   }
 
   request<T>(request: Request, key: string, options: RequestOptions<T>, run: Send<T>): Promise<T> {
@@ -90,7 +91,7 @@ export class RetriedRequests {
     const record = (failure: StoreError, isUnsure: boolean): StorageError => {
       const where = key === '' ? this.#where : `${this.#where}, ${key}`;
       const error = asStorageError(failure, where, { mayBeApplied, isUnsure, hints: this.#parts.hints });
-      if (options.mayBeRefused !== true) this.#health?.recordFailure(access, failure.trouble, error);
+      if (options.mayBeRefused !== true) this.#health?.recordFailure(access, failure.trouble, error, key);
       return error;
     };
     for (;;) {
@@ -99,7 +100,7 @@ export class RetriedRequests {
         const permitted = MUTATING_ACCESS.has(access) ? this.#parts.beforeChange?.(key, access) : undefined;
         if (permitted !== undefined) await permitted;
         const result = await this.#attempt(request, options, signal, run);
-        this.#health?.recordSuccess(access);
+        this.#health?.recordSuccess(access, key);
         return result;
       } catch (error) {
         options.attemptFailed?.();

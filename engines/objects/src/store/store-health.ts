@@ -10,6 +10,8 @@ export type Access = 'read' | 'write' | 'list' | 'delete';
 export interface StoreHealthOptions {
   readonly clock: Clock;
   report(health: EngineHealth): void;
+  /** A store that only refuses deletions still works. Called with undefined once it has accepted that deletion. */
+  undeletable?(error: StorageError | undefined): void;
   /** Makes one cheap request of this kind; resolves when the store served it. */
   check(access: Access): Promise<unknown>;
 }
@@ -43,6 +45,7 @@ const STORE_WIDE_ERRORS: ReadonlySet<StoreErrorKind> = new Set([
 export class StoreHealth {
   readonly #options: StoreHealthOptions;
   readonly #errors = new Map<Access, StorageError>();
+  #undeletableKey: string | undefined;
   #reported: string | undefined;
   #timer: Timer | undefined;
   #checking = false;
@@ -53,7 +56,11 @@ export class StoreHealth {
     this.#options = options;
   }
 
-  recordSuccess(access: Access): void {
+  recordSuccess(access: Access, key?: string): void {
+    if (access === 'delete' && key !== undefined && key === this.#undeletableKey) {
+      this.#undeletableKey = undefined;
+      this.#options.undeletable?.(undefined);
+    }
     if (!this.#errors.delete(access)) return;
     this.#report();
     // other kinds of access may have recovered too, and may not be used for a long time, so check them soon
@@ -64,8 +71,14 @@ export class StoreHealth {
   }
 
   /** Records a request that has failed after all retries, or because the store is full. */
-  recordFailure(access: Access, trouble: StoreErrorKind, error: StorageError): void {
+  recordFailure(access: Access, trouble: StoreErrorKind, error: StorageError, key?: string): void {
     if (!STORE_WIDE_ERRORS.has(trouble) || this.#closed) return;
+    if (access === 'delete' && (trouble === 'denied' || trouble === 'refused')) {
+      this.recordSuccess(access);
+      if (this.#undeletableKey === undefined) this.#options.undeletable?.(error);
+      this.#undeletableKey = key;
+      return;
+    }
     this.#errors.set(access, error);
     this.#report();
     this.#scheduleCheck();

@@ -178,8 +178,8 @@ export class YearCluster {
   }
 
   /** Restores a new single node from copies of the stores. */
-  async restored(random, options = {}): Promise<YearCluster> {
-    const copy = await this.withCopiedStores(random);
+  async restored(random, options = {}, into?: YearCluster): Promise<YearCluster> {
+    const copy = into ?? (await this.withCopiedStores(random));
     const { clock, meta } = copy;
     const tiers = await clock.run(copy.tiers());
     const [first, ...otherTiers] = random.next() < 0.5 ? tiers : tiers.toReversed();
