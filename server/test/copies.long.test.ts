@@ -86,6 +86,22 @@ test.each(Object.keys(ENGINES))('on %s a backup is refused until it takes over, 
   }),
 );
 
+test('status warns while a running node cannot write its lease, and its topic keeps working', () =>
+  withStore(async (store) => {
+    const node = await (await open(store, 's3')).start('original');
+    await run(node, 'topic create t --shards 1 --engine lake');
+    await append(node, 't', ['a']);
+    store.refuses = '/lease/';
+    await append(node, 't', ['b']);
+    const codes = () => node.status().warnings.map(({ code }) => code);
+    await expect.poll(codes, POLL).toEqual(['LEASE_FAILING']);
+    await append(node, 't', ['c']);
+    store.refuses = undefined;
+    await expect.poll(codes, POLL).toEqual([]);
+    expect(await valuesOf(node, 't')).toEqual(['a', 'b', 'c']);
+    await node.stop();
+  }));
+
 test(
   'a copy of a running node that deletes a topic changes neither its records nor its table',
   () =>
