@@ -28,6 +28,8 @@ import { loadCopies, ShardCopier, type ShardCopies } from './saved-shards.ts';
 const MAX_CUTS = 3;
 const BETWEEN_CUTS_MS = 500;
 const VERIFY_ALL_MS = 7 * DAY_MS;
+/** An expiry rule deletes old packs that the newest snapshot still needs. */
+const LIST_EVERY_MS = 3_600_000;
 
 export interface SeriesOptions extends LiveCluster {
   readonly random: Random;
@@ -70,7 +72,8 @@ export class Series {
   /** Of the previous snapshot. */
   #files: Taken['files'] = new Map();
   #newBytes = 0;
-  #hasListed = false;
+  /** The time of the snapshot after which the packs were last listed. */
+  #listedAt = Number.NEGATIVE_INFINITY;
 
   /** @param folder returns the folder in the store as it is open now */
   constructor(options: SeriesOptions, folder: () => SnapshotFolder) {
@@ -152,9 +155,10 @@ export class Series {
     await this.#merge(folder, checkStore);
     await inventory.verify(folder, everyMs / VERIFY_ALL_MS, checkStore);
     // one missing file suggests more
-    if (isDaily || !this.#hasListed || inventory.damaged.size > known)
+    if (isDaily || manifest.takenAt - this.#listedAt >= LIST_EVERY_MS || inventory.damaged.size > known) {
       await inventory.compareWithListing(folder, manifest.takenAt);
-    this.#hasListed = true;
+      this.#listedAt = manifest.takenAt;
+    }
     if (names !== undefined) await inventory.prune(folder, manifest, Math.min(deletionTime(clock), manifest.takenAt));
   }
 

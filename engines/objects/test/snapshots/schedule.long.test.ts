@@ -143,6 +143,19 @@ test.each(['flipped', 'deleted', 'frozen', 'wiped', 'pruned'])(
   },
 );
 
+test('a file that an expiry rule has deleted is stored again within an hour, before its turn to be read', async () => {
+  const { backup, write, skip, holding } = await open({ orders: {} }, { everyMs: HOUR / 2 });
+  await write('orders', 'precious');
+  for (let round = 0; round < 18; round++) await write('orders', `${round}`).then(() => skip(HOUR / 2 + 1000));
+  const before = new Map(backup.files);
+  for (const name of holding('precious')) backup.files.delete(name);
+  // in a large backup, days pass until a file is read
+  backup.files.get = (name) => Map.prototype.get.call(backup.files, name) ?? before.get(name);
+  for (let round = 0; round < 2; round++) await skip(HOUR / 2 + 1000);
+  await skip();
+  expect(await keysOf(await backup.restored(), 'orders')).toContain('precious');
+});
+
 test('a slow manual snapshot and the schedule do not wait for each other', async () => {
   const { backup, clock, write, pass, manual } = await open({ orders: {} });
   const back = Promise.withResolvers();
