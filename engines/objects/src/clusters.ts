@@ -25,7 +25,7 @@ export async function findSingleCluster(
       `The ${place.noun} has more names under this prefix than the search for clusters covers (${MAX_CLUSTER_SEARCH_PAGES * LIST_PAGE_SIZE})`,
       {
         where: `${store.where}/${prefix}`,
-        hint: `Name the cluster with --cluster${only === undefined ? '' : `, such as ${await describeClusters(clusters.slice(0, 10).map(open))}`}`,
+        hint: `Name the cluster with --cluster${only === undefined ? '' : `, such as ${clusters.slice(0, 10).join(', ')}`}`,
       },
     );
   throw new StorageError(
