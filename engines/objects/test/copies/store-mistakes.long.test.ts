@@ -1,6 +1,6 @@
 /**
- * Operators' choices of buckets, and mistakes with them. The bucket `warm` gets a rule and one mishap after another. Its
- * topic loses nothing that the bucket has kept, no other topic ever stops, and a warning comes before any outage.
+ * Operators' choices of buckets, and mistakes with them. The bucket `warm` gets a rule and one mishap after another.
+ * Its topic loses nothing that the bucket has kept, no other topic ever stops, and a warning comes before any outage.
  */
 import { encodeBatch, StorageError } from '@robustmq/core';
 import { StoreLeases, settlesWithin } from '@robustmq/core/internal';
