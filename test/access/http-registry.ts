@@ -13,6 +13,13 @@ const createSubject = (a) => a.site.api('POST', `/subjects/${subject(a)}/version
 const hasSubject = (a) => a.exists(`/subjects/${subject(a)}/versions`);
 const removal = { prepare: createSubject, effect: async (a) => !(await hasSubject(a)), audit: '-value' };
 
+/** The string `A`, after the header that names its schema. */
+function framed(id) {
+  const value = Buffer.from([0, 0, 0, 0, 0, 2, 0x41]);
+  value.writeUInt32BE(id, 1);
+  return value;
+}
+
 const settingRows = (path, body, audit) => [
   route(`PUT /${path}`, ['alter-configs cluster'], { body, audit }),
   route(`DELETE /${path}`, ['alter-configs cluster'], { audit: path }),
@@ -75,7 +82,7 @@ export const registryRows = [
   route('GET /api/v1/subjects', DESCRIBE, { query: `?search=${SHARED_SUBJECT}`, shows: SHARED_SUBJECT }),
   route('GET /api/v1/subjects/{name}', DESCRIBE, { params: SHARED_SUBJECT }),
   route('POST /api/v1/decode', DESCRIBE, {
-    body: () => ({ valueBase64: Buffer.from([0, 0, 0, 0, schemaIds.id, 2, 0x41]).toString('base64') }),
+    body: () => ({ valueBase64: framed(schemaIds.id).toString('base64') }),
     shows: '"json"',
   }),
   route('GET /config', ['describe-configs cluster']),

@@ -20,11 +20,19 @@ export class Site {
   #admins = new Map();
   #markers = 0;
   #listing;
+  #options;
+
+  /** @param options `bin` is another build, `sets` are more settings, and `isAlone` starts a single node instead */
+  constructor(options = {}) {
+    this.#options = options;
+  }
 
   async start() {
     this.#folder = await mkdtemp(join(tmpdir(), 'robust-access-'));
     this.#nodes = new ClusterNodes({
       folder: this.#folder,
+      bin: this.#options.bin,
+      startMs: this.#options.startMs,
       amqp: true,
       rocketmq: true,
       sets: [
@@ -35,10 +43,11 @@ export class Site {
         'later.topic=later',
         'brokers.kafka.groupInitialRebalanceDelayMs=0',
         'brokers.amqp.virtualHosts=["shop"]',
+        ...(this.#options.sets ?? []),
       ],
     });
-    await this.#nodes.begin();
-    await this.#nodes.allUp();
+    if (this.isAlone) await this.#nodes.beginAlone();
+    else await this.#nodes.begin().then(() => this.#nodes.allUp());
     for (const id of this.#nodes.others(CLIENT_NODE))
       await this.api('POST', `cluster/nodes/${id}/drain`, { force: true });
     for (const name of ['t-shared', 't-sink']) await this.createTopic(name);
@@ -49,6 +58,14 @@ export class Site {
     for (const client of this.#clients) client.close();
     await this.#nodes?.close();
     await rm(this.#folder, { recursive: true, force: true });
+  }
+
+  get isAlone() {
+    return this.#options.isAlone === true;
+  }
+
+  get folder() {
+    return this.#folder;
   }
 
   get ports() {
