@@ -1,6 +1,6 @@
 // Tests the packed packages as outside users would: `node tools/release/try-packed.ts DIRECTORY_OF_TARBALLS [--short]
-// [VERSION...]`. For each Node version, it installs the tarballs with npm into an empty folder outside the workspace, and
-// runs the JavaScript and TypeScript programs of test/packed/user there.
+// [VERSION...]`. For each Node version, it installs the tarballs with npm into an empty folder outside the workspace,
+// and runs the JavaScript and TypeScript programs of test/packed/user there.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
