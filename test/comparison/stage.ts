@@ -128,7 +128,7 @@ export class Stage {
     await this.shows('groups/readers', /"offset":1/);
     await this.shows('bridges', /"connected"/);
     await this.shows('/iceberg/v1/namespaces/topics/tables/rows', /"total-records":"1"/);
-    if (site.isAlone) await this.shows('topics/archived', /"movedTo":"bucket"/);
+    if (site.isAlone) await this.shows('topics/archived', /"instance":"bucket","state":"SEALED"/);
     for (const topic of MIRRORED) await this.shows(`topics/${topic}/records`, /far/);
   }
 }
