@@ -30,8 +30,8 @@ export const ACCEPTED: Readonly<Record<string, readonly Difference[]>> = {
     { lines: /: rollback check 0\.1\.2: status 1 became 0$/, reason: '0.1.1 does not know its successor' },
     { lines: /: PATCH \S+, hold: status 400 became 200$/, reason: '`hold` is new' },
     {
-      lines: /^single: archive (ls .*\.unsealedFrom number|restore .*: field \.missing\[\].*)$/,
-      reason: "a bucket topic's open segment is now found in the bucket, and no longer reported as missing",
+      lines: /^single: archive restore .*: field \.(missing|unlisted\.some)\[\]/,
+      reason: "a bucket topic's open segment is now restored, so these two lists are empty",
     },
     {
       lines: /^single: POST \S+drain \[wrong types\]: (value \.code NOT_SUPPORTED|field \.hint string)$/,

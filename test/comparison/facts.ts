@@ -40,7 +40,9 @@ export function factsOf({ contentType, text }: Answer): Set<string> {
   return facts;
 }
 
-function addMetrics(facts: Set<string>, text: string): void {
+function addMetrics(facts: Set<string>, all: string): void {
+  // it exists only after a failed call, such as one that happens to be running while its instance is removed
+  const text = all.replace(/^(# TYPE )?robust_engine_errors_total\b.*/gm, '');
   for (const [, name, type] of text.matchAll(/^# TYPE (\w+) (\w+)/gm)) facts.add(`metric ${name} ${type}`);
   // `nodejs_active_*` has samples only for what the process is doing at that moment
   for (const [, name, labels] of text.matchAll(/^(?!nodejs_active_)(\w+)\{(.*)\} /gm))
