@@ -18,9 +18,9 @@ const BURST_FRACTION = 0.1;
 /**
  * The tokens that a process starts with. It does not know what the previous process spent, so starting with more would
  * give a node in a restart loop a full burst each time. The puts cover the probe, a new store's marker and the first
- * object. The gets cover reading the marker twice, plus failed attempts.
+ * object. The gets cover reading the marker, and taking and releasing the lease.
  */
-export const START_REQUESTS: Readonly<Record<RequestKind, number>> = { put: PROBE_REQUESTS + 2, get: 8 };
+export const START_REQUESTS: Readonly<Record<RequestKind, number>> = { put: PROBE_REQUESTS + 2, get: 32 };
 /** Housekeeping leaves this fraction of the burst for other requests. */
 const RESERVED_FROM_HOUSEKEEPING = 0.25;
 const PRIORITIES: readonly Priority[] = ['hot', 'cold', 'upkeep'];

@@ -68,6 +68,8 @@ const BY_CODE: Readonly<Record<string, StoreErrorKind>> = {
   IllegalLocationConstraintException: 'wrong-region',
   NoSuchUpload: 'no-upload',
   InvalidPart: 'no-upload',
+  // R2's bucket lock, with status 409
+  ObjectLockedByBucketPolicy: 'refused',
   InvalidObjectState: 'frozen',
   InvalidRange: 'truncated',
 };

@@ -106,6 +106,7 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
     [301, 'PermanentRedirect', 'wrong-region', false],
     [400, 'AuthorizationHeaderMalformed', 'wrong-region', false],
     [409, 'ConditionalRequestConflict', 'conflict', false],
+    [409, 'ObjectLockedByBucketPolicy', 'refused', false],
     [412, 'PreconditionFailed', 'exists', false],
     [503, 'SlowDown', 'slow-down', true],
     [503, 'SlowDownWrite', 'slow-down', true],
