@@ -16,7 +16,7 @@ export function shardEnvironment(
   options: StorageOptions,
   own: Pick<
     ShardEnvironment,
-    'clock' | 'cluster' | 'signal' | 'lost' | 'needsRound' | 'mayDelete' | 'hiddenAgeMs' | 'waitUntilListed'
+    'clock' | 'cluster' | 'signal' | 'lost' | 'damaged' | 'needsRound' | 'mayDelete' | 'hiddenAgeMs' | 'waitUntilListed'
   >,
 ): ShardEnvironment {
   const { policy: _, tuning, busy = loopUtilization(), ...rest } = options;

@@ -41,9 +41,10 @@ import { layoutOf } from './layout/layout-of.ts';
 import type { LayoutQuery, LayoutReport } from './layout/report.ts';
 import type { LeaseContext } from './lease/store-leases.ts';
 import { Mirrors } from './mirror/mirrors.ts';
+import { recordAllOn } from './shard/acknowledged-end.ts';
 import { AppendFences } from './shard/append-fences.ts';
 import { liveKey } from './shard/chain.ts';
-import { instanceOf, type ShardEnvironment } from './shard/environment.ts';
+import { instanceOf, isOtherStore, type ShardEnvironment } from './shard/environment.ts';
 import type { ShardLog } from './shard/log.ts';
 import { offsetsWithGaps } from './shard/reading.ts';
 import { erasureDelayMs } from './shard/segment-age.ts';
@@ -137,11 +138,15 @@ class NodeStorage implements InternalStorage {
         this.#shards.lost(topicId, index);
         this.#background.scans.add(topicId);
       },
+      damaged: (instance) => recordAllOn(instance, this.#shards.logs()),
       needsRound: (topicId, index) => {
         const log = this.#shards.log(topicId, index);
         if (log !== undefined) this.#background.rounds.add(log);
       },
-      mayDelete: (row) => this.#manifests.mayDelete(row) && !this.#isSpared(row.instance, options),
+      // an emptied store takes no manifest until its segments are deleted
+      mayDelete: (row) =>
+        (this.#manifests.mayDelete(row) || isOtherStore(options.engines.get(row.instance))) &&
+        !this.#isSpared(row.instance, options),
       hiddenAgeMs: (topicId) => this.#manifests.hiddenAgeMs(topicId),
       waitUntilListed: (topic) => this.#manifests.waitUntilListed(topic),
     });

@@ -17,6 +17,15 @@ export function recordAcknowledged(log: LogView, open: OpenSegment): Promise<voi
   return log.store.commit({ puts: [withAcknowledged(log, open.row)] }).catch(() => {});
 }
 
+/** A store that has lost one segment's records may have lost those of idle shards too. */
+export function recordAllOn(instance: string, logs: Iterable<LogView>): void {
+  for (const log of logs) {
+    const { open } = log;
+    if (open?.instance.name === instance && log.phase === 'ready')
+      open.damageRecorded ??= recordAcknowledged(log, open);
+  }
+}
+
 export function shortSegmentError(where: string, end: number, acknowledged: number): StorageError {
   return new StorageError('CORRUPT', `the segment ends at offset ${end}, but ${acknowledged} was acknowledged`, {
     where,

@@ -42,6 +42,8 @@ export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'polic
   hiddenAgeMs(topicId: string): number;
   /** Waits briefly until a restore would know that the topic has been promoted. */
   waitUntilListed(topic: Topic): Promise<void>;
+  /** Called when an open segment on the instance has lost records. */
+  damaged(instance: string): void;
   /** Called when another node has taken over a shard. */
   lost(topicId: string, shard: number): void;
   /** Aborted when the node closes. */
@@ -93,6 +95,11 @@ export function instanceOf(
   throw new StorageError('ENGINE_UNKNOWN', `no engine instance is named ${name}`, {
     hint: `Configured instances: ${[...environment.engines.keys()].join(', ')}`,
   });
+}
+
+/** Whether the instance refuses all writes, because its store is not the one that Meta describes. */
+export function isOtherStore(instance: EngineInstance | undefined): boolean {
+  return instance?.health.status === 'failed' && instance.health.detail.startsWith('INSTANCE_CHANGED');
 }
 
 /** False for a node-local engine on a disposable broker. */

@@ -6,7 +6,7 @@ import { deletionTime } from '../deletion-clock.ts';
 import { StorageError } from '../errors.ts';
 import { abortedIn, type BegunTransaction } from '../transactions/aborted.ts';
 import { epochStarts, type SegmentRow } from './chain.ts';
-import { instanceOf, isUnconfigured, ownDisk } from './environment.ts';
+import { instanceOf, isOtherStore, isUnconfigured, ownDisk } from './environment.ts';
 import type { LogView } from './log-view.ts';
 import { isSpareCopy } from './moved-segments.ts';
 import { type Range, readableChunks, readableRanges, type Source, unlessDamaged } from './readable.ts';
@@ -110,7 +110,9 @@ function storePart(
   swap: (stored: StoredPart) => Promise<boolean>,
 ): Promise<boolean> {
   const { environment, topic, recorder } = log;
-  const to = environment.engines.get(row.instance) ?? instanceOf(environment, topic.settings.engine);
+  // an emptied archive takes nothing until its lost segments are replaced
+  const former = environment.engines.get(row.instance);
+  const to = former && !isOtherStore(former) ? former : instanceOf(environment, topic.settings.engine);
   const { node: _, archived, ...slice } = sliceOf(row, range);
   const { seq, id, head } = recorder.takeSeq();
   const content = async () => ({

@@ -82,6 +82,7 @@ export class WriterRecovery {
         this.#log.unavailable = failure;
         this.#log.waiters.wake();
         if (needsOperator(failure)) {
+          this.#log.environment.damaged(open.instance.name);
           this.#dispatcher.failAll(failure);
           return;
         }

@@ -11,7 +11,7 @@ const CORRUPT = { code: 'CORRUPT' };
 const STOPS = ['a clean stop', 'a kill'] as const;
 
 /** The topic has acknowledged `a` to `d`, and the store has only the first `kept` of them. */
-async function afterLoss({ kept = 2, durability = 'fsync', nodes = 1 } = {}) {
+async function afterLoss({ kept = 2, durability = 'fsync', nodes = 1, isShared = false } = {}) {
   const [clock, store, meta, random] = [new VirtualClock(), new MemoryStore(), new MemoryMeta(), new SeededRandom(1)];
   const run = (work) => drive(clock, work);
   const running = new Map();
@@ -34,11 +34,14 @@ async function afterLoss({ kept = 2, durability = 'fsync', nodes = 1 } = {}) {
     return storage.ownerOf(storage.topic('t'), 0).node;
   };
   const storage = () => running.get(owner()).storage;
-  const write = async (value: string) => (await run((await shardOf(storage(), 't')).append([batch([value])]))).base;
+  if (isShared) await run(storage().createTopic('other'));
+  const write = async (value: string, name = 't') =>
+    (await run((await shardOf(storage(), name)).append([batch([value])]))).base;
   const copy = () => store.entries.map(([key, value]) => [key, value]);
   const putBack = (entries) => store.entries.splice(0, store.entries.length, ...entries);
   let replica = copy();
   for (const value of 'abcd') if ((await write(value)) === kept - 1) replica = copy();
+  if (isShared) await write('x', 'other');
   const primary = putBack(replica);
   return {
     write,
@@ -95,6 +98,15 @@ test('a loss that only a read has found outlasts a kill', async () => {
   await expect(world.read()).rejects.toMatchObject(CORRUPT);
   await world.restart('a kill');
   await expectLossUntilAccepted(world);
+});
+
+test('a loss that another topic of the store has found outlasts a kill', async () => {
+  const world = await afterLoss({ isShared: true });
+  await expect(world.write('y', 'other')).rejects.toThrow();
+  await world.restart('a kill');
+  await expect(world.write('f')).rejects.toMatchObject(CORRUPT);
+  expect(await world.acceptLosses()).toMatchObject([{ base: 2 }]);
+  expect(await world.write('g')).toBeGreaterThanOrEqual(4);
 });
 
 test('a loss that only the stop has found outlasts it', async () => {
