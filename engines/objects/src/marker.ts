@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { type Clock, isStorageError, type Random, type RetryingMeta, StorageError, sleep } from '@robustmq/core';
 import type { ObjectBackend } from './backend.ts';
-import { MARKER_OBJECT, markerAfter, type ObjectNames } from './keys.ts';
+import { LEASE_PREFIX, MARKER_OBJECT, markerAfter, type ObjectNames } from './keys.ts';
 import { MEDIUM_KEY, type MediumRow, mediumCodec, OBJECT_PREFIX, objectCodec, SEGMENT_PREFIX } from './meta/rows.ts';
 import { storeErrorKindOf } from './store/advice.ts';
 import type { RetryingStore } from './store/retrying.ts';
@@ -18,6 +18,7 @@ const REREAD_AFTER_MS = 500;
 /** The keys of object rows begin with a hash, so the first rows are a random sample. */
 const SAMPLED_ROWS = 1000;
 const SAMPLED_OBJECTS = 3;
+const READABLE_OBJECT = `${MARKER_OBJECT}-readable`;
 /** A store that needs later markers refuses deletions too, so the check before each need not look for one. */
 const FOLLOW_INTERVAL_MS = 4 * 60_000;
 
@@ -93,6 +94,7 @@ export class Marker {
   #stamp: string | undefined;
   /** The last marker that was read, unless it was this cluster's. */
   #foreign: string | undefined;
+  #hasPutReadable = false;
   #followed: { readonly first: string; readonly last: string; readonly at: number } | undefined;
 
   constructor(options: MarkerOptions) {
@@ -129,6 +131,8 @@ export class Marker {
     if (mark !== undefined && mark !== expectedMarker(row)) throw this.#differentDataError();
     if (row.marked) {
       if (mark !== undefined && (await this.#hasStamp(row, options, isForSegment))) return { kind: 'owned' };
+      if (mark === undefined && (await this.#hasSuccessor(row, options)))
+        return { kind: 'restored', error: this.#restoredError('') };
       if ((await this.#hasSegments()) && !(await this.#hasObjects(options)))
         return { kind: 'wrong-store', error: this.#wrongStoreError() };
     }
@@ -145,6 +149,31 @@ export class Marker {
     if (!ok && isForSegment) return await this.check(options, isForSegment);
     if (ok) this.#stamp = stamp;
     return { kind: row.marked ? 'replaced' : 'owned' };
+  }
+
+  /** A restored cluster has a lease under its own marker's uid, which it renews after that marker has expired. */
+  async #hasSuccessor(row: MediumRow, options: RetryingOptions): Promise<boolean> {
+    const { store, names } = this.#options;
+    const prefix = names.keyOf(LEASE_PREFIX);
+    const lastWrites = new Map<string, number>();
+    for (let after = prefix, more = true; more; ) {
+      const page = await store
+        .list({ ...options, prefix, after, limit: SAMPLED_ROWS, mayBeRefused: true })
+        .catch((error) => {
+          if (storeErrorKindOf(error) !== 'denied') throw error;
+        });
+      for (const { key, putAt } of page?.objects ?? []) {
+        const [uid = ''] = key.slice(prefix.length).split('-');
+        lastWrites.set(uid, Math.max(putAt, lastWrites.get(uid) ?? 0));
+        // skips the rest of that lease, which a write-once store keeps
+        after = `${prefix}${uid}.`;
+      }
+      more = page?.more === true && page.objects.length > 0;
+    }
+    const uid = uidOfMarker(expectedMarker(row));
+    // the first owner has no predecessor
+    const ownAt = row.mark === undefined ? -1 : (lastWrites.get(uid) ?? -1);
+    return [...lastWrites].some(([other, at]) => other !== uid && other !== uidOfMarker(row.cluster) && !(at <= ownAt));
   }
 
   async #hasStamp({ stamp }: MediumRow, options: RetryingOptions, isForSegment: boolean): Promise<boolean> {
@@ -172,7 +201,26 @@ export class Marker {
   }
 
   async #exists(object: string, options: RetryingOptions): Promise<boolean> {
-    return (await this.#options.store.head(this.#options.names.keyOf(object), options)) !== undefined;
+    const found = await this.#options.store.head(this.#options.names.keyOf(object), options).catch(async (error) => {
+      if (!(await this.#hidesMissing(error, options))) throw error;
+    });
+    return found !== undefined;
+  }
+
+  /** S3 denies access to a missing object if the user may not list the bucket. Then it still serves one that exists. */
+  async #hidesMissing(error: unknown, options: RetryingOptions): Promise<boolean> {
+    if (storeErrorKindOf(error) !== 'denied') return false;
+    const { store, names } = this.#options;
+    const once = { ...options, mayBeRefused: true };
+    const isServed = async (): Promise<boolean> =>
+      (await store.head(names.keyOf(READABLE_OBJECT), once).catch(() => {})) !== undefined;
+    if (await isServed()) return true;
+    if (this.#hasPutReadable) return false;
+    this.#hasPutReadable = await this.#put(READABLE_OBJECT, 'x', once).then(
+      () => true,
+      () => false,
+    );
+    return this.#hasPutReadable && (await isServed());
   }
 
   #put(object: string, text: string, options: RetryingOptions): Promise<void> {
@@ -219,6 +267,9 @@ export class Marker {
       return this.#followed.last;
     } catch (error) {
       if (isStorageError(error, 'SEGMENT_LOST')) return undefined;
+      // a right that has only just returned must not make the marker look missing
+      if (row.marked && (await this.#hidesMissing(error, options)) && !(await this.#exists(MARKER_OBJECT, options)))
+        return undefined;
       if (storeErrorKindOf(error) === 'frozen' && (await this.#isOwnFrozenMarker(key, row, options)))
         return expectedMarker(row);
       throw error;

@@ -1,6 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { errorResponse } from '../support/bucket.ts';
 import { lakeWorld } from '../year/lake-world.ts';
 import { MINUTE } from '../year/skipping-clock.ts';
+import { Installation } from './installation.ts';
 
 const AT_RISK = { code: 'STORE_AT_RISK', where: 'lake' };
 const CHANGED = { code: 'ENGINE_UNHEALTHY', where: 'lake', detail: expect.stringContaining('INSTANCE_CHANGED') };
@@ -84,6 +86,79 @@ describe.each(['objects', 'files'])('on a store of %s', (kind) => {
     expect(await world.read('t')).toEqual(more);
     world.cluster.kill();
   });
+});
+
+test.each([
+  ['has its own copy', 60 * MINUTE, ['0:a']],
+  ['has no other copy', 0, []],
+])('an emptied archive is used again once the loss is accepted, if the topic %s', async (_, keepLocal, left) => {
+  const world = await worldWith('objects', { isLakeUsed: false });
+  await world.create('t', { archive: { to: 'lake', within: MINUTE, keepLocal } });
+  await world.write('t', ['a']);
+  await world.skip(8 * MINUTE);
+  world.empty();
+  await world.restart();
+  await world.recover('t');
+  const told = [...left, ...(await world.write('t', ['b']))];
+  await world.skip(8 * MINUTE);
+  expect([await world.read('t'), await (await world.restore()).read('t')]).toEqual([told, told]);
+  world.cluster.kill();
+});
+
+test.each([false, true])(
+  'without the right to list, an expired marker is written again (used: %s)',
+  async (isLakeUsed) => {
+    const world = await worldWith('objects', { isLakeUsed });
+    const get = world.bucket.get.bind(world.bucket);
+    world.bucket.get = (key) => {
+      if (!world.bucket.objects.has(key)) throw errorResponse('denied', 'AccessDenied', 403);
+      return get(key);
+    };
+    world.expireMarker();
+    await world.restart();
+    await world.skip(MINUTE);
+    expect(world.status()).toMatchObject({ problems: [], warnings: [AT_RISK] });
+    if (!isLakeUsed) await world.create('t', { engine: 'lake' });
+    const more = await world.write('t', ['d']);
+    expect(await world.read('t')).toEqual([...world.stored, ...more]);
+    world.cluster.kill();
+  },
+);
+
+test('a cluster that a restore has replaced stays out although the marker has expired', async () => {
+  const world = await worldWith('objects');
+  const { random, clock, stores } = world.cluster;
+  const sites = [world.cluster];
+  for (const _ of [1, 2]) {
+    await world.skip(5 * MINUTE);
+    sites.at(-1).kill();
+    sites.push(
+      await world.cluster.restored(random, {}, Object.assign(new Installation(random, {}, clock), { stores })),
+    );
+  }
+  await world.skip(MINUTE);
+  const owner = sites.pop();
+  owner.kill();
+  world.expireMarker();
+  for (const site of sites) {
+    await expect(site.boot()).rejects.toThrow('belongs to another cluster');
+    site.kill();
+  }
+  await owner.boot();
+  expect(owner.running[0].storage.status()).toMatchObject({ problems: [], warnings: [AT_RISK] });
+  owner.kill();
+});
+
+test('an emptied store is used again once its topics are deleted', async () => {
+  const world = await worldWith('objects');
+  await world.skip(5 * MINUTE);
+  world.empty();
+  await world.restart();
+  await world.run(world.storage().deleteTopic('t'));
+  await world.skip(8 * MINUTE);
+  await world.create('new', { engine: 'lake' });
+  expect(await world.write('new', ['d'])).toEqual(['0:d']);
+  world.cluster.kill();
 });
 
 test('a cluster continues in a new bucket if it had no segments in the old one', async () => {
