@@ -11,12 +11,13 @@ const INTERVAL_MS = 3_600_000;
  */
 export function expiryCheck(
   { expiryRule, place }: ObjectBackend,
-  folders: readonly string[],
+  usedFolders: () => readonly string[],
   { clock, warn }: { readonly clock: Clock; warn(warning: string | undefined): void },
 ): () => Promise<void> {
   const checked = new RecentCheck(clock);
   const check = async (): Promise<void> => {
     checked.begin()();
+    const folders = usedFolders();
     const rule = await expiryRule?.(folders);
     warn(
       rule === undefined

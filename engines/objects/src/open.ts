@@ -248,7 +248,11 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       growing: growingFiles,
       mayWrite: () => health.update('session', undefined),
     });
-    const folders = [names.root, `${settings.prefix}snapshots/`, `${tablesFolder(settings)}/`];
+    const folders = (): string[] => [
+      names.root,
+      `${settings.prefix}snapshots/`,
+      ...(tables.isUsed ? [`${tablesFolder(settings)}/`] : []),
+    ];
     const engine: ObjectEngine = new ObjectEngine({
       incarnation: cluster,
       environment,

@@ -40,6 +40,10 @@ export class TableFiles {
     this.#parts = parts;
   }
 
+  get isUsed(): boolean {
+    return this.#store !== undefined;
+  }
+
   chargedTo(segment: string): Files {
     const { store, settings } = this.#parts;
     return {

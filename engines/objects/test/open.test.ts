@@ -361,11 +361,13 @@ test('an expiry rule is a warning within an hour, also while the rules cannot be
     return health.at(-1)?.warnings;
   };
   expect([await warningsAfter(0), await warningsAfter(60_000)]).toEqual([undefined, undefined]);
-  expect(expiryRule.mock.calls).toEqual([[[`${engine.incarnation}/`, 'snapshots/', 'tables/']]]);
+  expect(expiryRule.mock.calls).toEqual([[[`${engine.incarnation}/`, 'snapshots/']]]);
+  await engine.tableFiles('t').get('file', 1);
   expiryRule.mockResolvedValueOnce('old').mockRejectedValueOnce(errorResponse('denied', 'AccessDenied', 403));
   for (let hour = 0; hour < 2; hour++)
     expect(await warningsAfter(3_600_001)).toEqual([expect.stringContaining('"old"')]);
   expect([await warningsAfter(3_600_001), health.at(-1)?.status]).toEqual([undefined, 'ok']);
+  expect(expiryRule.mock.lastCall[0]).toContain('tables/');
   await engine.close();
 });
 

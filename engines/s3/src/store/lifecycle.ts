@@ -28,8 +28,14 @@ export function findExpiry(
   tags: Tags,
 ): LifecycleRule | undefined {
   const overlaps = ({ prefix }: LifecycleRule): boolean =>
-    folders.some((folder) => folder.startsWith(prefix) || prefix.startsWith(folder));
+    folders.some((folder) => folder.startsWith(prefix) || isInside(prefix, folder));
   return rules.find((rule) => appliesTo(rule, tags) && rule.expires && overlaps(rule));
+}
+
+/** Other programs may have a `snapshots/` too. Ours has only folders that are named after clusters. */
+function isInside(prefix: string, folder: string): boolean {
+  if (!prefix.startsWith(folder)) return false;
+  return !folder.endsWith('snapshots/') || /^(?:[0-9a-f-]*$|[0-9a-f-]{36}\/)/.test(prefix.slice(folder.length));
 }
 
 function appliesTo(rule: LifecycleRule, tags: Tags): boolean {
