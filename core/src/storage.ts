@@ -44,7 +44,7 @@ import { Mirrors } from './mirror/mirrors.ts';
 import { recordAllOn } from './shard/acknowledged-end.ts';
 import { AppendFences } from './shard/append-fences.ts';
 import { liveKey } from './shard/chain.ts';
-import { instanceOf, isOtherStore, type ShardEnvironment } from './shard/environment.ts';
+import { instanceOf, type ShardEnvironment } from './shard/environment.ts';
 import type { ShardLog } from './shard/log.ts';
 import { offsetsWithGaps } from './shard/reading.ts';
 import { erasureDelayMs } from './shard/segment-age.ts';
@@ -143,10 +143,7 @@ class NodeStorage implements InternalStorage {
         const log = this.#shards.log(topicId, index);
         if (log !== undefined) this.#background.rounds.add(log);
       },
-      // an emptied store takes no manifest until its segments are deleted
-      mayDelete: (row) =>
-        (this.#manifests.mayDelete(row) || isOtherStore(options.engines.get(row.instance))) &&
-        !this.#isSpared(row.instance, options),
+      mayDelete: (row) => this.#manifests.mayDelete(row) && !this.#isSpared(row.instance, options),
       hiddenAgeMs: (topicId) => this.#manifests.hiddenAgeMs(topicId),
       waitUntilListed: (topic) => this.#manifests.waitUntilListed(topic),
     });

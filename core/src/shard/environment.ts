@@ -97,11 +97,6 @@ export function instanceOf(
   });
 }
 
-/** Whether the instance refuses all writes, because its store is not the one that Meta describes. */
-export function isOtherStore(instance: EngineInstance | undefined): boolean {
-  return instance?.health.status === 'failed' && instance.health.detail.startsWith('INSTANCE_CHANGED');
-}
-
 /** False for a node-local engine on a disposable broker. */
 export function mayStoreOn({ traits }: ShardEnvironment, { capabilities }: EngineInstance): boolean {
   return traits?.isDisposable !== true || capabilities.placement === 'cluster';

@@ -4,9 +4,10 @@
  */
 import { deletionTime } from '../deletion-clock.ts';
 import { StorageError } from '../errors.ts';
+import type { EngineInstance } from '../storage-options.ts';
 import { abortedIn, type BegunTransaction } from '../transactions/aborted.ts';
 import { epochStarts, type SegmentRow } from './chain.ts';
-import { instanceOf, isOtherStore, isUnconfigured, ownDisk } from './environment.ts';
+import { instanceOf, isUnconfigured, ownDisk } from './environment.ts';
 import type { LogView } from './log-view.ts';
 import { isSpareCopy } from './moved-segments.ts';
 import { type Range, readableChunks, readableRanges, type Source, unlessDamaged } from './readable.ts';
@@ -55,9 +56,18 @@ export async function findRemains(log: LogView, row: SegmentRow): Promise<Remain
   return { sources, ranges, isWhole: ranges[0]?.base === row.base && ranges[0].end === row.end };
 }
 
-/** @returns false if the segment has been replaced or dropped meanwhile */
-export async function salvage(log: LogView, row: SegmentRow, { sources, ranges }: Remains): Promise<boolean> {
+/**
+ * @param instance where the parts are stored, if it is configured
+ * @returns false if the segment has been replaced or dropped meanwhile
+ */
+export async function salvage(
+  log: LogView,
+  row: SegmentRow,
+  { sources, ranges }: Remains,
+  instance: string = row.instance,
+): Promise<boolean> {
   const { clock, tuning, counters, engines } = log.environment;
+  const to = engines.get(instance) ?? instanceOf(log.environment, log.topic.settings.engine);
   await log.own();
   const largest = ranges.toSorted((a, b) => sizeOf(b) - sizeOf(a)).slice(0, MAX_RANGES);
   const kept = ranges.filter((range) => largest.includes(range));
@@ -80,7 +90,7 @@ export async function salvage(log: LogView, row: SegmentRow, { sources, ranges }
   // nested, so that each part is safe from the sweep until the swap, and is deleted if a later step fails
   const storeRest = (stored: readonly StoredPart[]): Promise<boolean> => {
     const range = kept[stored.length];
-    return range ? storePart(log, row, range, sources, (part) => storeRest([...stored, part])) : swap(stored);
+    return range ? storePart(log, row, range, { sources, to }, (part) => storeRest([...stored, part])) : swap(stored);
   };
   const isSwapped = await storeRest([]);
   if (isSwapped) counters.lostOffsets.value += largest.reduce((left, range) => left - sizeOf(range), sizeOf(row));
@@ -106,13 +116,10 @@ function storePart(
   log: LogView,
   row: SegmentRow,
   range: Range,
-  sources: readonly Source[],
+  { sources, to }: { readonly sources: readonly Source[]; readonly to: EngineInstance },
   swap: (stored: StoredPart) => Promise<boolean>,
 ): Promise<boolean> {
-  const { environment, topic, recorder } = log;
-  // an emptied archive takes nothing until its lost segments are replaced
-  const former = environment.engines.get(row.instance);
-  const to = former && !isOtherStore(former) ? former : instanceOf(environment, topic.settings.engine);
+  const { environment, recorder } = log;
   const { node: _, archived, ...slice } = sliceOf(row, range);
   const { seq, id, head } = recorder.takeSeq();
   const content = async () => ({

@@ -149,6 +149,23 @@ test('a cluster that a restore has replaced stays out although the marker has ex
   owner.kill();
 });
 
+test('a wrong archive is not adopted without an operator, and the right one is used again', async () => {
+  const world = await worldWith('objects', { isLakeUsed: false });
+  await world.create('t', { archive: { to: 'lake', within: MINUTE, keepLocal: 15 * MINUTE } });
+  const told = await world.write('t', ['a']);
+  await world.skip(8 * MINUTE);
+  const putBack = world.empty();
+  await world.restart();
+  told.push(...(await world.write('t', ['b'])));
+  await world.skip(60 * MINUTE);
+  expect(world.bucket.objects.size).toBe(0);
+  putBack();
+  await world.restart();
+  await world.skip(8 * MINUTE);
+  expect([await world.read('t'), world.status().problems]).toEqual([told, []]);
+  world.cluster.kill();
+});
+
 test('an emptied store is used again once its topics are deleted', async () => {
   const world = await worldWith('objects');
   await world.skip(5 * MINUTE);
