@@ -172,7 +172,7 @@ export class Marker {
     }
     const uid = uidOfMarker(expectedMarker(row));
     // the first owner has no predecessor
-    const ownAt = row.mark === undefined ? -1 : (lastWrites.get(uid) ?? -1);
+    const ownAt = row.mark === undefined ? -1 : (lastWrites.get(uid) ?? Date.parse(row.mark.split(' ')[2] ?? ''));
     return [...lastWrites].some(([other, at]) => other !== uid && other !== uidOfMarker(row.cluster) && !(at <= ownAt));
   }
 

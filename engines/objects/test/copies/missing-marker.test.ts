@@ -125,29 +125,38 @@ test.each([false, true])(
   },
 );
 
-test('a cluster that a restore has replaced stays out although the marker has expired', async () => {
-  const world = await worldWith('objects');
-  const { random, clock, stores } = world.cluster;
-  const sites = [world.cluster];
-  for (const _ of [1, 2]) {
-    await world.skip(5 * MINUTE);
-    sites.at(-1).kill();
-    sites.push(
-      await world.cluster.restored(random, {}, Object.assign(new Installation(random, {}, clock), { stores })),
-    );
-  }
-  await world.skip(MINUTE);
-  const owner = sites.pop();
-  owner.kill();
-  world.expireMarker();
-  for (const site of sites) {
-    await expect(site.boot()).rejects.toThrow('belongs to another cluster');
-    site.kill();
-  }
-  await owner.boot();
-  expect(owner.running[0].storage.status()).toMatchObject({ problems: [], warnings: [AT_RISK] });
-  owner.kill();
-});
+test.each([true, false])(
+  'a replaced cluster stays out after the marker has expired (the owner ran: %s)',
+  async (hasRun) => {
+    const world = await worldWith('objects');
+    const { random, clock, stores } = world.cluster;
+    const sites = [world.cluster];
+    for (const _ of [1, 2]) {
+      await world.skip(5 * MINUTE);
+      sites.at(-1).kill();
+      sites.push(
+        await world.cluster.restored(random, {}, Object.assign(new Installation(random, {}, clock), { stores })),
+      );
+    }
+    await world.skip(MINUTE);
+    const owner = sites.pop();
+    owner.kill();
+    const [, newest] = [...world.bucket.objects.keys()]
+      .findLast((key) => key.includes('/lease/'))
+      .match(/lease\/(\w+)/);
+    if (!hasRun)
+      for (const key of world.bucket.objects.keys()) if (key.includes(newest)) world.bucket.objects.delete(key);
+    world.expireMarker();
+    // without the owner's lease, nothing shows its predecessor that it was replaced
+    for (const site of hasRun ? sites : sites.slice(0, 1)) {
+      await expect(site.boot()).rejects.toThrow('belongs to another cluster');
+      site.kill();
+    }
+    await owner.boot();
+    expect(owner.running[0].storage.status()).toMatchObject({ problems: [], warnings: [AT_RISK] });
+    owner.kill();
+  },
+);
 
 test('a wrong archive is not adopted without an operator, and the right one is used again', async () => {
   const world = await worldWith('objects', { isLakeUsed: false });
