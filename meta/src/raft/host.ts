@@ -196,6 +196,8 @@ export class MemberHost {
           if (!host.#hasDamagedRows) throw error;
           host.#retryIn(FIRST_RETRY_MS);
         });
+      // a poll during a slow start has reported that the member is opening
+      host.#reportHealth();
       return host;
     } catch (error) {
       await host.close();
