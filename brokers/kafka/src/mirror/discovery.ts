@@ -1,4 +1,4 @@
-import { globMatches, isStorageError } from '@robustmq/core';
+import { isStorageError } from '@robustmq/core';
 import { type SourceConfig, selects } from '@robustmq/core/internal';
 import { ERRORS } from '../error-codes.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
@@ -40,7 +40,7 @@ export class Discovery {
   async round(view: SourceView): Promise<void> {
     const names = [...view.topics.keys()];
     this.unmatchedPatterns = this.#config.topics.filter(
-      (one) => !one.startsWith('!') && !names.some((name) => globMatches(one, name)),
+      (one) => !one.startsWith('!') && !names.some((name) => selects([one], name)),
     );
     const wanted = new Map([...view.topics].filter(([name, listed]) => this.#isWanted(name, listed)));
     for (const name of this.topics.keys()) if (!wanted.has(name)) this.topics.delete(name);

@@ -1,6 +1,6 @@
 /** Compares which topics the two sides have, and their settings. */
-import { globMatches, type Topic } from '@robustmq/core';
-import { selects } from '@robustmq/core/internal';
+import type { Topic } from '@robustmq/core';
+import { SEPARATE_QUEUE_PREFIX, selects } from '@robustmq/core/internal';
 import { ERRORS } from '../../error-codes.ts';
 import type { MirrorContext } from '../context.ts';
 import { CannotFollow, reasonOf } from '../errors.ts';
@@ -22,10 +22,12 @@ export function topicsOfSource({ storage }: MirrorContext, name: string, source:
 }
 
 /** Kafka lists only the topics that a user may describe, but refuses a request by name even for an absent one. */
-export async function checkPatterns({ client, config }: Source, view: SourceView): Promise<Finding[]> {
+export async function checkPatterns({ client, config, notCopied }: Source, view: SourceView): Promise<Finding[]> {
   const patterns = config.topics.filter((pattern) => !pattern.startsWith('!'));
   const exampleOf = (pattern: string): string => pattern.replaceAll('*', 'any-name').replaceAll('?', '_');
-  const { topics } = await client.metadata([...new Set(patterns.map(exampleOf))]);
+  const hasQueues = notCopied.list().some((what) => what.startsWith('AMQP'));
+  const ofQueues = hasQueues ? patterns.map((pattern) => SEPARATE_QUEUE_PREFIX + pattern) : [];
+  const { topics } = await client.metadata([...new Set([...patterns, ...ofQueues].map(exampleOf))]);
   const denied = new Set(
     topics.flatMap(({ name, errorCode }) => (errorCode === ERRORS.TOPIC_AUTHORIZATION_FAILED ? name : [])),
   );
@@ -35,7 +37,11 @@ export async function checkPatterns({ client, config }: Source, view: SourceView
       const message = `the source may hide topics that match "${pattern}" from the mirror's user. Give that user Describe on all of them, or name the topics in the command`;
       return [{ check: 'topics', kind: 'unknown', message }];
     }
-    return names.some((name) => globMatches(pattern, name))
+    if (denied.has(exampleOf(SEPARATE_QUEUE_PREFIX + pattern)) && !pattern.startsWith('amqp-')) {
+      const message = `the source may hide AMQP queues that match "${pattern}". To copy them, give the mirror's user Read and DescribeConfigs on ${SEPARATE_QUEUE_PREFIX}${pattern}`;
+      return [{ check: 'topics', kind: 'note', message }];
+    }
+    return names.some((name) => selects([pattern], name))
       ? []
       : [{ check: 'topics', kind: 'note', message: `no topic matches "${pattern}"` }];
   });
