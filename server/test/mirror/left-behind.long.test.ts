@@ -1,9 +1,11 @@
 /** A promotion refuses for state that is not copied only if some is left on the promoted topics. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { MemoryMeta } from '@robustmq/core/testing';
 import mqtt from 'mqtt';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { SourceClient } from '../../../brokers/kafka/src/mirror/client/source-client.ts';
 import { CODES, RemotingWire } from '../../../test/support/remoting-wire.ts';
-import { channelOn, drainQueue, send } from '../amqp/clients.ts';
+import { PASSWORD as AMQP_PASSWORD, channelOn, drainQueue, send } from '../amqp/clients.ts';
 import { run, withNodes } from '../engine-nodes.ts';
 import { portOf } from '../node-fixture.ts';
 import { following, PASSWORD, startSite } from './site.ts';
@@ -55,6 +57,25 @@ describe.each([
     await asDevice(primary, { clientId: 'reader', clean: true });
     await primary.run(`later cancel orders-d ${id}`);
     await standby.run(PROMOTE);
+  }, 120_000);
+
+  test('is promoted despite an expired retained message, a session on other names, and a payload that names the topic', async () => {
+    const primary = await startSite();
+    for (const topic of ['orders-r', 'orders-d', 'other']) await primary.run(`pub ${topic} one`);
+    const expiring = { qos: 1, retain: true, properties: { messageExpiryInterval: 1 } };
+    await asDevice(primary, { protocolVersion: 5 }, (client) => client.publishAsync('orders-r', 'on', expiring));
+    await primary.run('later add other {"topic":"orders-d"} --delay 1h');
+    await subscribe(primary, 'lamp', 'lamps/#');
+    await sleep(1000);
+    await (await standbyOf(primary, ...rules)).run(PROMOTE);
+  }, 120_000);
+
+  test('is refused for a session that reads the topic through a mapping that only the source has', async () => {
+    const primary = await startSite(['brokers.mqtt.mappings=[{"match":"lamps/#","topic":"orders"}]']);
+    await subscribe(primary, 'lamp', 'lamps/#');
+    await asDevice(primary, {}, (client) => client.publishAsync('lamps/1', 'on', { qos: 1 }));
+    const standby = await standbyOf(primary, ...rules);
+    await expect(standby.run(PROMOTE)).rejects.toThrow('orders: the source has MQTT sessions');
   }, 120_000);
 
   test('is promoted once its queue is empty, which then repeats no message', async () => {
@@ -125,4 +146,33 @@ test('a source that neither tells nor shows its state is refused, with the permi
   const standby = await standbyOf(primary);
   await expect(standby.run(PROMOTE)).rejects.toThrow(/does not tell whether it has MQTT sessions.*Read on __sessions/);
   await standby.run('mirror promote orders');
+}, 120_000);
+
+test('release 0.1.1 is promoted with the permissions that it documents, unless they show state', async () => {
+  const primary = await startSite();
+  await primary.run('pub orders one');
+  await subscribe(primary, 'reader', 'orders');
+  // that release tells nothing even to a user who may describe the cluster
+  const spy = vi.spyOn(SourceClient.prototype, 'mayDescribeCluster').mockResolvedValue(true);
+  onTestFinished(() => spy.mockRestore());
+  const standby = await standbyOf(primary, 'describe topic __sessions');
+  await expect(standby.run(PROMOTE)).rejects.toThrow(
+    /^[^;]*MQTT sessions[^;]*could not tell[^;]*Read on __sessions[^;]*$/,
+  );
+  await primary.run('acl add deny mirror describe topic __sessions');
+  expect(await standby.run(PROMOTE)).toMatch(/Not copied: .*any MQTT sessions/);
+}, 120_000);
+
+test("a source's patterns follow a queue's name to its separate topic", async () => {
+  const primary = await startSite([AMQP]);
+  await primary.http('PUT', '/api/v1/users/app', { role: 'none', password: AMQP_PASSWORD });
+  await primary.http('PUT', '/api/permissions/%2F/app', { configure: '.*', write: '.*', read: '.*' });
+  await primary.run('pub orders-log one');
+  const channel = await channelOn(primary.node, { user: 'app' });
+  await channel.assertQueue('orders');
+  await send(channel, '', 'orders', 'waiting');
+  const limited = await standbyOf(primary, 'describe cluster');
+  expect(await limited.run(`${PROMOTE} --dry-run`)).toMatch(/may hide AMQP queues.*amqp-\.orders\*/s);
+  const standby = await startSite([AMQP, ...following(primary)]);
+  await expect(standby.run(PROMOTE)).rejects.toThrow('amqp-.orders: a queue reads it');
 }, 120_000);

@@ -27,7 +27,9 @@ export async function startSite(sets = []) {
         ...(user && { authorization: `Basic ${btoa(`${user}:${PASSWORD}`)}` }),
       };
       const response = await fetch(urlOf(site.node) + path, { method, headers, body: JSON.stringify(body) });
-      return path === '/metrics' || response.status === 204 ? response.text() : response.json();
+      return path === '/metrics' || response.status === 204 || response.headers.get('content-length') === '0'
+        ? response.text()
+        : response.json();
     },
     async addUser(name, ...rules) {
       await site.http('PUT', `/api/v1/users/${name}`, { role: 'none', password: PASSWORD });

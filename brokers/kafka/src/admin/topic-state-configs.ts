@@ -30,7 +30,7 @@ export async function topicStateConfigs(
     );
     const topics = names.flatMap((name) => storage.topic(name) ?? []);
     const mayHold = servicesOf(storage).get(CatchAllNames)?.mayHold;
-    const found = await findTopicState({ internalTopic, shards, topics, mayHold, pace });
+    const found = await findTopicState({ internalTopic, shards, topics, mayHold, pace, now: clock.wall() });
     return [...found].map(([name, floors]) => config(name, JSON.stringify(floors)));
   } catch (error) {
     return failure('REQUEST_TIMED_OUT', errorMessage(error));

@@ -43,11 +43,13 @@ export class NodeMirror {
   async promote(options: PromoteOptions): Promise<PromotedJson> {
     const promoted = await this.topics.promote(options);
     const isImportingSchemas = [...this.#schemas.values()].some((one) => one.status().state !== 'off');
-    if (options.force !== true) return { ...promoted, isImportingSchemas };
     const names = new Set(promoted.topics.map(({ topic }) => this.#storage.topic(topic)?.promoted?.source));
     const kinds = this.topics
       .localStatus()
       .sources.flatMap(({ name, notCopied }) => (names.has(name) ? notCopied : []));
+    // release 0.1.1 is promoted even if its state could not be checked
+    const mayBeUnchecked = options.topics === undefined && kinds.includes('any MQTT sessions');
+    if (options.force !== true && !mayBeUnchecked) return { ...promoted, isImportingSchemas };
     return { ...promoted, isImportingSchemas, notCopied: [...new Set(kinds)] };
   }
 

@@ -1,6 +1,8 @@
 /** The state that a source of ours has on the mirrored topics, and that a promotion would lose. */
+import { filterMatches } from '@robustmq/broker-common';
+import { CatchAllNames } from '@robustmq/broker-common/internal';
 import { Pace, type Topic } from '@robustmq/core';
-import { errorMessage, holdOn, UNCOPIED_DATA } from '@robustmq/core/internal';
+import { errorMessage, holdOn, servicesOf, UNCOPIED_DATA } from '@robustmq/core/internal';
 import { RESOURCE_TYPES } from '../../admin/config-resource.ts';
 import { STATE_PREFIX } from '../../admin/standby-configs.ts';
 import { ERRORS } from '../../error-codes.ts';
@@ -10,10 +12,13 @@ import type { Finding } from '../findings.ts';
 import type { Source } from '../source.ts';
 import { ASSUMED_QUEUE_ID } from '../source-details.ts';
 import { listOffsets, type SourceView } from '../source-view.ts';
-import { sourceLogOf } from './partition.ts';
-import { findTopicState, QUEUES, type TopicState } from './topic-state.ts';
+import { entriesIn } from './log-cursor.ts';
+import { logOf, sourceLogOf } from './partition.ts';
+import { findTopicState, QUEUES, type StateSearch, type TopicState } from './topic-state.ts';
 
-interface Options extends Pick<MirrorContext, 'clock' | 'signal'> {
+const SAMPLED_RECORDS = 16;
+
+interface Options extends Pick<MirrorContext, 'clock' | 'signal' | 'storage'> {
   readonly source: Source;
   readonly view: SourceView;
 }
@@ -30,7 +35,7 @@ export async function dataLeftBehind(options: Options, topics: readonly Topic[])
           return { check, kind: 'unknown', topic, message };
         }),
       (error: unknown): Finding[] => {
-        const message = `the source does not tell whether it has ${what} on these topics: ${errorMessage(error)}. Give the mirror's user Read on ${internalTopic}, or ${advice}`;
+        const message = `the source does not tell whether it has ${what} on these topics, and the mirror could not tell either: ${errorMessage(error)}. Give the mirror's user Read on ${internalTopic}, or ${advice}`;
         return [{ check, kind: 'unknown', message }];
       },
     ),
@@ -88,6 +93,11 @@ async function stateOn(options: Options, internalTopic: string, mirrors: readonl
   // an internal topic that was never used has a name that clients may not create
   if (listed.errorCode === ERRORS.UNKNOWN_TOPIC_OR_PARTITION || listed.errorCode === ERRORS.INVALID_TOPIC_EXCEPTION)
     return new Map();
+  // Release 0.1.1 tells nothing even to a user who may describe the cluster, and its documented permissions hide the
+  // internal topics. A refusal would stop every promotion, so the state is only listed as not copied.
+  const isHidden = listed.errorCode === ERRORS.TOPIC_AUTHORIZATION_FAILED && internalTopic !== QUEUES;
+  const tellsNothing = !mirrors.some(({ mirror }) => mirror?.details?.isComplete);
+  if (isHidden && tellsNothing && (await client.mayDescribeCluster(view.brokers[0] ?? -1))) return new Map();
   checkErrorCode(listed.errorCode, `describe ${internalTopic}`);
   const routes = listed.partitions.map(({ partitionIndex: partition, leaderId: leader, leaderEpoch }) => ({
     topic: internalTopic,
@@ -99,5 +109,22 @@ async function stateOn(options: Options, internalTopic: string, mirrors: readonl
   const endOf = await listOffsets(client, routes, 'end');
   const shards = routes.map((route) => ({ log: sourceLogOf({ client, signal }, route, true), end: endOf(route) }));
   const topics = mirrors.map((topic) => ({ ...topic, id: view.originOf(topic).topicId }));
-  return findTopicState({ internalTopic, shards, topics, pace: new Pace(clock) });
+  const mayHold = internalTopic === '__sessions' ? await assumedMapping(options, mirrors) : undefined;
+  return findTopicState({ internalTopic, shards, topics, mayHold, pace: new Pace(clock), now: clock.wall() });
+}
+
+/** An older source does not tell its MQTT mappings. This node's apply, and the newest keys count as MQTT names too. */
+async function assumedMapping(options: Options, mirrors: readonly Topic[]): Promise<StateSearch['mayHold']> {
+  const { storage, source } = options;
+  const names = servicesOf(storage).get(CatchAllNames);
+  if (names === undefined) return undefined;
+  const keys = new Map(mirrors.map(({ name }) => [name, new Set<string>()]));
+  for (const shard of mirrors.flatMap((topic) => storage.shards(topic))) {
+    const { logStart, committed: to } = await shard.offsets();
+    const log = logOf(shard, { ...options, timeoutMs: source.config.timeoutMs });
+    for await (const entries of entriesIn(log, { from: Math.max(logStart, to - SAMPLED_RECORDS), stable: 0, to }))
+      for (const { key } of entries) if (key) keys.get(shard.topic.name)?.add(Buffer.from(key).toString());
+  }
+  return (topic, filter) =>
+    names.mayHold(topic, filter) || [...(keys.get(topic.name) ?? [])].some((key) => filterMatches(filter, key));
 }

@@ -218,7 +218,7 @@ export class SourceComparison {
   async #listUncopied(source: Source, topics: readonly Topic[], signal: AbortSignal): Promise<void> {
     const { view, notCopied } = source;
     if (view === undefined) return;
-    const options = { clock: this.#context.clock, signal, source, view };
+    const options = { ...this.#context, signal, source, view };
     const isPromotion = this.#purpose !== 'verify';
     // a source that is promoted as a whole may be switched off next
     const isLeftBehind = isPromotion && this.#selection.topics === undefined;

@@ -1,20 +1,30 @@
 /**
  * Finds the topics that an internal topic still has state for. A source runs this for its mirror, and a mirror runs it
- * for an older source. It relies only on the keys, and on ids and names being stored as JSON, as in every release.
+ * for an older source. It relies only on the keys, and on where ids and names are stored as JSON, as in every release.
  */
 import { readQueueRecord, SEPARATOR } from '@robustmq/broker-common/internal';
-import type { Pace, Topic } from '@robustmq/core';
+import { expiresAt, type Pace, type Topic } from '@robustmq/core';
 import { type ComparedLog, entriesIn } from './log-cursor.ts';
 
 export const QUEUES = '__queues';
 
-/** The keys that count, and how much of a value to search: the rest is a message's payload. */
-export const STATE_RECORDS: ReadonlyMap<string, { readonly key: RegExp; readonly valueBytes?: number }> = new Map([
-  ['__sessions', { key: /^[sf]\0/ }],
-  ['__retained', { key: /^n\0/, valueBytes: 0 }],
-  ['__later', { key: /^l\0/, valueBytes: 4096 }],
-  ['__robust.rocketmq', { key: /^[ho]\0/, valueBytes: 4096 }],
-  [QUEUES, { key: /^[tnw]\0amqp:/, valueBytes: 0 }],
+interface StateRecords {
+  readonly key: RegExp;
+  /** The part of a value to search. It never includes a message's payload. */
+  readonly searched?: (value: Buffer, key: string) => Buffer;
+}
+
+const lengthPrefixed = (value: Buffer, at: number): Buffer => value.subarray(at + 4, at + 4 + value.readUInt32BE(at));
+
+export const STATE_RECORDS: ReadonlyMap<string, StateRecords> = new Map<string, StateRecords>([
+  ['__sessions', { key: /^[sf]\0/, searched: (value) => value }],
+  ['__retained', { key: /^n\0/ }],
+  ['__later', { key: /^l\0/, searched: (value) => lengthPrefixed(value, 10) }],
+  [
+    '__robust.rocketmq',
+    { key: /^[ho]\0/, searched: (value, key) => (key[0] === 'h' ? lengthPrefixed(value, 0) : value) },
+  ],
+  [QUEUES, { key: /^[tnw]\0amqp:/ }],
 ]);
 
 const MAX_LIVE_KEYS = 200_000;
@@ -27,30 +37,35 @@ export type TopicState = Map<string, number[]>;
 export interface StateSearch {
   readonly internalTopic: string;
   readonly shards: readonly { readonly log: ComparedLog; readonly end: number }[];
-  readonly topics: readonly Pick<Topic, 'id' | 'name' | 'internal'>[];
+  readonly topics: readonly Pick<Topic, 'id' | 'name' | 'internal' | 'settings'>[];
   /** Whether an MQTT filter reads from the topic. If this is not known, any filter may. */
   readonly mayHold?: ((topic: Pick<Topic, 'name' | 'internal'>, filter: string) => boolean) | undefined;
   readonly pace: Pace;
+  readonly now: number;
 }
 
 /** @throws if a shard cannot be read, or has too much state */
 export async function findTopicState(search: StateSearch): Promise<TopicState> {
-  const { internalTopic, topics, mayHold = () => true, pace } = search;
-  const { key: counted, valueBytes } = STATE_RECORDS.get(internalTopic) ?? {};
+  const { internalTopic, topics, mayHold = () => true, pace, now } = search;
+  const { key: counted, searched } = STATE_RECORDS.get(internalTopic) ?? {};
   const known = new Map(topics.flatMap(({ id, name }) => [id, name].map((word) => [word, name] as const)));
   const namesFor = (word: string): string[] =>
     internalTopic === '__sessions' && !/^[\da-f-]{36}$/.test(word)
       ? topics.flatMap((topic) => (mayHold(topic, word.replace(SHARED_SUBSCRIPTION, '')) ? topic.name : []))
       : [known.get(word) ?? []].flat();
+  const settings = new Map(topics.map((topic) => [topic.name, topic.settings]));
   const found: TopicState = new Map();
   for (const { log, end } of search.shards) {
     const live = new Map<string, { readonly names: string[]; readonly value: Uint8Array | null }>();
     for await (const entries of entriesIn(log, { from: 0, stable: await log.lastStable(), to: end }))
-      for (const { key: bytes, value, isAborted } of entries) {
+      for (const entry of entries) {
+        const { key: bytes, value, isAborted } = entry;
         const key = Buffer.from(bytes ?? []).toString();
         if (isAborted || !counted?.test(key)) continue;
-        const text = value?.length ? key + SEPARATOR + Buffer.from(value.subarray(0, valueBytes)).toString() : '';
-        const names = [...new Set(text.match(ID_OR_NAME)?.flatMap(namesFor))];
+        const text = value?.length ? key + SEPARATOR + (searched?.(Buffer.from(value), key) ?? '') : '';
+        const names = [...new Set(text.match(ID_OR_NAME)?.flatMap(namesFor))].filter(
+          (name) => internalTopic !== '__retained' || expiresAt(entry, settings.get(name)) > now,
+        );
         if (names.length === 0) live.delete(key);
         else live.set(key, { names, value: internalTopic === QUEUES ? Uint8Array.from(value ?? []) : null });
         if (live.size > MAX_LIVE_KEYS) throw new Error(`${internalTopic} has too many entries to compare`);
