@@ -47,8 +47,10 @@ test('the answer and the audit log name each replaced password and widened permi
         permissions: [permit('app', '.*'), permit('plain', '^orders'), permit('ops', '^a$', '^b')],
         topic_permissions: [restrict('app', '.*')],
       };
-      for (const _ of ['new', 'repeated'])
-        expect(Object.keys(await post(file)).filter((key) => key !== 'warnings')).toEqual(['imported', 'skipped']);
+      for (const more of [['createdUsers'], []]) {
+        const keys = Object.keys(await post(file)).filter((key) => key !== 'warnings');
+        expect(keys).toEqual(['imported', 'skipped', ...more]);
+      }
 
       await http(node, 'PUT users/app', { password: 'rotated', tags: '' }, 'admin');
       await http(node, 'PUT permissions/%2F/app', permit('app', '^orders'), 'admin');
@@ -76,4 +78,20 @@ test('the answer and the audit log name each replaced password and widened permi
     const count = (pattern) => lines.filter((line) => pattern.test(line)).length;
     expect([count(/"app.*replacing its password/), count(/replacing/), count(/widening/)]).toEqual([2, 2, 4]);
     expect(count(/"ops.*widening write and read/)).toBe(1);
+  }));
+
+test('the answer names created users and the wider permissions of their names, but not a demotion', () =>
+  withNode({ sets }, async (node) => {
+    const post = async (file) => (await http(node, 'POST definitions', file, 'admin')).json;
+    await post({
+      users: [hashed('left', 'a'), hashed('boss', 'a', 'administrator')],
+      permissions: [permit('cert', '^a')],
+    });
+    await http(node, 'DELETE users/left', undefined, 'admin');
+    const { createdUsers, widenedPermissions } = await post({
+      users: [hashed('left', 'a'), hashed('boss', 'a', 'management'), hashed('cert', 'a')],
+      permissions: [permit('left', '.*'), permit('cert', '.*')],
+    });
+    expect(widenedPermissions).toEqual([{ user: 'cert', vhost: '/', right: 'read', from: '^a', to: '.*' }]);
+    expect(createdUsers.sort()).toEqual(['cert', 'left']);
   }));

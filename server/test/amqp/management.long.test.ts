@@ -36,7 +36,9 @@ test("RabbitMQ's definitions are imported, survive a restart and are exported ag
       ]);
       await node.stop();
       node = await start();
-      expect((await http(node, 'POST definitions', DEFINITIONS)).json).toEqual(json);
+      const { createdUsers, ...repeated } = json;
+      expect(createdUsers).toEqual(['alice']);
+      expect((await http(node, 'POST definitions', DEFINITIONS)).json).toEqual(repeated);
       const exported = (await http(node, 'GET definitions')).json;
       expect(sorted(exported.vhosts)).toMatchObject(sorted(DEFINITIONS.vhosts));
       for (const section of ['exchanges', 'queues', 'bindings'])

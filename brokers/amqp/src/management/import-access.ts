@@ -47,8 +47,10 @@ export async function importUser({ call, overwritten }: AccessImport, item: Json
     const isAdmin = row?.role === 'admin';
     const keptTags = [...(isAdmin ? [ADMIN_TAG] : []), ...parsed.tags.filter((tag) => tag !== ADMIN_TAG)];
     const user = isKept ? { tags: keptTags, exists: true } : parsed;
+    // a name that logs in with a certificate or a token has permissions without a stored user
+    const [granted] = row === undefined ? await new Permissions(call).list(name) : [];
     const { before, change } = await putUser(accounts, name, user);
-    if (before === undefined) overwritten.newUsers.add(name);
+    if (before === undefined) overwritten.newUsers.set(name, (granted?.permissions.length ?? 0) > 0);
     const replaced = hasOtherPassword && !isKept ? overwritten.password(name) : '';
     const tags = { user: name, right: 'tags', from: before?.tags.join() ?? '', to: user.tags.join() } as const;
     call.changed(`import the user ${change}${replaced}${overwritten.rights([tags])}`);

@@ -1,3 +1,4 @@
+import { ADMIN_TAG } from './accounts.ts';
 import { matchesEverything, type Right } from './permission-rules.ts';
 
 interface WidenedPermission {
@@ -11,6 +12,8 @@ interface WidenedPermission {
 }
 
 export interface Overwrites {
+  /** Includes users that were deleted earlier. */
+  readonly createdUsers?: readonly string[];
   readonly replacedPasswords?: readonly string[];
   /** Includes each changed pattern that is not clearly narrower. */
   readonly widenedPermissions?: readonly WidenedPermission[];
@@ -18,8 +21,8 @@ export interface Overwrites {
 
 /** The access that an import has given beyond what was there. Each method returns a suffix for the audit line. */
 export class Overwritten {
-  /** The users that this import has created, who had nothing to widen. */
-  readonly newUsers: Set<string> = new Set();
+  /** For each user that this import has created, whether its name already had permissions that could be widened. */
+  readonly newUsers: Map<string, boolean> = new Map();
   readonly #passwords: string[] = [];
   readonly #permissions: WidenedPermission[] = [];
 
@@ -29,13 +32,14 @@ export class Overwritten {
   }
 
   rights(changes: readonly WidenedPermission[]): string {
-    const widened = changes.filter((change) => !this.newUsers.has(change.user) && mayWiden(change));
+    const widened = changes.filter((change) => this.newUsers.get(change.user) !== false && mayWiden(change));
     this.#permissions.push(...widened);
     return widened.length === 0 ? '' : `, widening ${widened.map(({ right }) => right).join(' and ')}`;
   }
 
   report(): Overwrites {
     return {
+      ...(this.newUsers.size > 0 && { createdUsers: [...this.newUsers.keys()] }),
       ...(this.#passwords.length > 0 && { replacedPasswords: this.#passwords }),
       ...(this.#permissions.length > 0 && { widenedPermissions: this.#permissions }),
     };
@@ -44,7 +48,10 @@ export class Overwritten {
 
 function mayWiden({ exchange, right, from, to }: WidenedPermission): boolean {
   if (to === from || (exchange === undefined && (to === '' || to === '^$'))) return false;
-  if (right === 'tags') return to.split(',').some((tag) => !from.split(',').includes(tag));
+  if (right === 'tags') {
+    const had = from.split(',');
+    return !had.includes(ADMIN_TAG) && to.split(',').some((tag) => !had.includes(tag));
+  }
   if (matchesEverything(from)) return false;
   // a literal prefix covers the patterns that extend it, unless they have alternatives or repeat its last character
   const prefix = /^(\^(?:[\w-]|\\\.)+)(?:\.\*)?$/.exec(from)?.[1];
