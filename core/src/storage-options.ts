@@ -120,6 +120,7 @@ export interface StorageProblem {
     | 'CLOCKS_DIFFER'
     | 'RULES_DIFFER'
     | 'RULES_HELD'
+    | 'DEAD_LETTERS_BYPASS_QUEUE'
     | 'ROLE_MISSING'
     | 'NODE_IMPAIRED'
     | 'NO_REDUNDANCY'

@@ -11,6 +11,7 @@ import { checkPolicy } from './topics/check-policy.ts';
 import { HeldRules } from './topics/held-rules.ts';
 import { HELD_ORIGIN, type PolicyWithHolds, type TopicPolicy } from './topics/policy.ts';
 import { listOfTopics, refuseRiskyPolicy, withEngines } from './topics/policy-risks.ts';
+import { separateQueueWarnings } from './topics/separate-queue-warnings.ts';
 import { QUEUE_NAME_ANNOTATION, queueOfSeparateTopic } from './topics/separate-queues.ts';
 import { settingsOfPolicy } from './topics/settings.ts';
 import type { TopicRow, TopicTable } from './topics/table.ts';
@@ -45,6 +46,10 @@ export class StoragePolicy {
   }
 
   warnings(): StorageProblem[] {
+    return [...this.#heldWarnings(), ...separateQueueWarnings(this.#table, this.#environment.cluster)];
+  }
+
+  #heldWarnings(): StorageProblem[] {
     const topics = this.#heldPaths().map(([name, paths]) => `${name} (${paths.join(', ')})`);
     if (topics.length === 0) return [];
     const detail = `the configured rules put records at risk, so these topics keep their previous settings: ${listOfTopics(topics)}. Correct the rules, or accept them: robust-server cluster rules --apply --accept-data-loss`;

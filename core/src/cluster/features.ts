@@ -207,13 +207,15 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
 /**
  * What this release writes into its node's row. Direct writes are recorded in each engine's directory, not in Meta.
  * `qos2-copies` changes only a request between MQTT brokers. Without `numbered-generations`, a node needs each
- * generation of a store under the plain name too.
+ * generation of a store under the plain name too. Without `queue-rules`, it matches topic rules only against a
+ * topic's own name.
  */
 export const NODE_FEATURES: readonly string[] = [
   ...Object.keys(FEATURES),
   'direct-writes',
   'qos2-copies',
   'numbered-generations',
+  'queue-rules',
 ];
 
 /** Commit a633bc55 has these features, but does not list them. It is the first release that lists `tables`. */

@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Topic } from '../adapter.ts';
 import { RobustError } from '../errors.ts';
 import type { EngineInstance } from '../storage-options.ts';
+import { tableSettingsOf } from '../tables/settings.ts';
 import { type HeldSettings, type PolicyWithHolds, policyFor, type TopicPolicy } from './policy.ts';
 import { removalLimits, valueAt } from './settings.ts';
 import { type TopicRow, topicOf } from './table.ts';
@@ -16,6 +17,7 @@ import { weakerStorage } from './validate.ts';
 const MAX_LISTED_TOPICS = 5;
 /** The settings that say where records are stored. They are valid only in combination. */
 const STORAGE_PATHS = ['engine', 'engineSettings', 'archive.to', 'archive.after', 'archive.within', 'archive.tiers'];
+const TABLE_PATHS = ['table.to', 'table.every', 'table.retention', 'table.schema'];
 
 /** Adds all that resolving a topic needs to know about the engines. */
 export function withEngines(policy: TopicPolicy, engines: ReadonlyMap<string, EngineInstance>): PolicyWithHolds {
@@ -48,7 +50,10 @@ export function refuseRiskyPolicy(
   );
 }
 
-/** The settings that the topic must keep from `before` to avoid the risks that {@link refuseRiskyPolicy} reports. */
+/**
+ * The settings that the topic must keep from `before` to avoid the risks that {@link refuseRiskyPolicy} reports. Under
+ * a rule that nobody has chosen for it, the topic also keeps a dead-letter topic, archive or table that it would lose.
+ */
 export function settingsToHold(
   before: Topic,
   after: Topic,
@@ -59,8 +64,12 @@ export function settingsToHold(
   const canStay = instancesOf(before.settings).every((instance) => engines.has(instance));
   const isChanged = (path: string): boolean =>
     !isDeepStrictEqual(valueAt(before.settings, path), valueAt(after.settings, path));
-  if (canStay && weakerStorage(before.settings, after.settings, engines) !== undefined)
+  const loses = (has: (topic: Topic) => unknown): boolean => !isRuleChosen && Boolean(has(before)) && !has(after);
+  const losesArchive = loses(({ settings }) => instancesOf(settings).length > 1);
+  if (canStay && (losesArchive || weakerStorage(before.settings, after.settings, engines) !== undefined))
     paths.push(...STORAGE_PATHS.filter(isChanged));
+  if (loses(({ settings }) => tableSettingsOf(settings))) paths.push(...TABLE_PATHS.filter(isChanged));
+  if (loses(({ settings }) => settings.deadLetterTopic)) paths.push('deadLetterTopic');
   return new Map(paths.map((path) => [path, valueAt(before.settings, path)]));
 }
 

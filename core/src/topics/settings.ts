@@ -14,7 +14,7 @@ import {
   type TopicPolicy,
   type TopicRule,
 } from './policy.ts';
-import { queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from './separate-queues.ts';
+import { QUEUE_NAME_ANNOTATION, queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from './separate-queues.ts';
 import { DEFAULT_KEEP_LOCAL_MS, instancesOf } from './tiers.ts';
 
 export interface ResolvedSettings {
@@ -150,8 +150,11 @@ export function ruleOf(name: string, overrides: TopicOverrides, rules: readonly 
   const queue = queueOfSeparateTopic(name, overrides);
   if (queue === undefined || ofTopic?.match.startsWith(SEPARATE_QUEUE_PREFIX)) return ofTopic;
   const ofQueue = rules.find(({ match }) => globMatches(match, queue));
-  if (ofQueue === undefined || globMatches(ofQueue.match, name)) return ofTopic;
-  // `%t` in a subject stands for the name that the rule has matched
+  if (ofQueue === undefined) return ofTopic;
+  // a topic of release 0.1.2 keeps the subjects that this rule gave it
+  const hasQueueName = overrides.annotations?.[QUEUE_NAME_ANNOTATION] !== undefined;
+  if (globMatches(ofQueue.match, name) && (ofQueue !== ofTopic || !hasQueueName)) return ofTopic;
+  // `%t` in a subject stands for the queue's name
   const resolved = { ...ofQueue.overrides };
   for (const path of ['keySchema', 'valueSchema', 'table.schema']) {
     const subject = valueAt(resolved, path);

@@ -1,14 +1,17 @@
 /** Topic rules for a queue that is stored in a separate topic, `amqp-.NAME`. */
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
+import { nodeCodec } from '../../../core/src/cluster/rows.ts';
 import { run, withNodes } from '../engine-nodes.ts';
-import { withNode } from '../node-fixture.ts';
+import { inFolder, withNode } from '../node-fixture.ts';
 import { channelOn, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 
 const AMQP = 'brokers.amqp.port=0';
 const ACCEPT = 'cluster rules --apply --accept-data-loss';
 const rules = (...list) => `topics=${JSON.stringify(list)}`;
-const heldOf = (node) => node.status().warnings.flatMap(({ code, detail }) => (code === 'RULES_HELD' ? detail : []));
+const detailsOf = (node, wanted) =>
+  node.status().warnings.flatMap(({ code, detail }) => (code === wanted ? detail : []));
+const heldOf = (node) => detailsOf(node, 'RULES_HELD');
 
 async function appOn(node, vhost = '/') {
   await http(node, 'PUT users/app', { tags: '', password: PASSWORD });
@@ -60,6 +63,72 @@ test('a reload applies the rule that names the queue most directly', () =>
     const weaker = await config(1, AMQP, rules({ match: 'orders', engine: 'memory' }));
     expect(() => node.reload(weaker)).toThrow('amqp-.orders (engine memory');
   }));
+
+test('a topic of release 0.1.2 keeps the dead-letter topic, archive and table of the rule that it had', () => {
+  const outputs = { deadLetterTopic: 'failed', archive: { to: 'cold' }, table: { to: 'directory' } };
+  const topics = rules(
+    { match: 'orders', maxDeliveries: 3 },
+    { match: 'jobs', ...outputs, deadLetterTopic: 'other' },
+    { match: '*', ...outputs },
+  );
+  return inFolder((dir) =>
+    withNodes(undefined, async ({ start }) => {
+      const node = await start(1, `engines.cold=${JSON.stringify({ use: 'local-file', dir })}`, topics);
+      for (const name of ['amqp-.orders', 'amqp-.jobs']) await node.storage.createTopic(name);
+      const settings = (name) => node.storage.topic(name).settings;
+      expect(settings('amqp-.orders')).toMatchObject({ ...outputs, maxDeliveries: 3 });
+      expect(settings('amqp-.jobs').deadLetterTopic).toBe('other');
+      expect(heldOf(node)).toEqual([
+        expect.stringContaining(': amqp-.orders (deadLetterTopic, archive.to, table.to).'),
+      ]);
+
+      await run(node, ACCEPT);
+      const { deadLetterTopic, archive, table } = settings('amqp-.orders');
+      expect([deadLetterTopic, archive.to, table, heldOf(node)]).toEqual([undefined, 'none', undefined, []]);
+    }),
+  );
+});
+
+test("%t is the queue's name in a rule that matches both names, except in a topic of release 0.1.2", () =>
+  withNode({ sets: [AMQP, rules({ match: '*.events', valueSchema: '%t-value' })] }, async (node) => {
+    await (await appOn(node)).assertQueue('shop.events');
+    await node.storage.createTopic('amqp-.old.events');
+    expect(node.storage.topic('amqp-.shop.events').settings.valueSchema).toBe('shop.events-value');
+    expect(node.storage.topic('amqp-.old.events').settings.valueSchema).toBe('%t-value');
+  }));
+
+test('the status names a queue that its dead letters do not reach, and the setting that works', () =>
+  withNodes(undefined, async ({ start, config }) => {
+    const sets = (deadLetterTopic) => [AMQP, rules({ match: 'orders', deadLetterTopic })];
+    const node = await start(1, ...sets('failed'));
+    const warnings = () => detailsOf(node, 'DEAD_LETTERS_BYPASS_QUEUE');
+    const app = await appOn(node);
+    await app.assertQueue('orders');
+    expect(warnings()).toEqual([]);
+    await app.assertQueue('failed');
+    expect(warnings()).toEqual([expect.stringMatching(/queue failed .*deadLetterTopic: amqp-\.failed/)]);
+
+    node.reload(await config(1, ...sets('amqp-.failed')));
+    expect(warnings()).toEqual([]);
+    await send(app, '', 'orders', 'bad');
+    app.reject(await app.get('orders'), false);
+    await expect.poll(async () => String((await app.get('failed')).content), POLL_OPTIONS).toBe('bad');
+  }));
+
+test('the status warns while a node of an older release would apply another rule to a queue', () => {
+  const meta = new MemoryMeta();
+  return withNodes(meta, async ({ start }) => {
+    const topics = rules({ match: 'orders', deadLetterTopic: 'failed' }, { match: '*', maxDeliveries: 3 });
+    const [node] = [await start(1, topics), await start(2, topics)];
+    for (const name of ['amqp-.orders', 'amqp-.jobs']) await node.storage.createTopic(name);
+    const warnings = () => detailsOf(node, 'RULES_DIFFER');
+    expect(warnings()).toEqual([]);
+    const row = nodeCodec.decode((await meta.get('node/2')).value, 'node/2');
+    const value = nodeCodec.encode({ ...row, features: row.features.filter((name) => name !== 'queue-rules') });
+    await meta.commit({ id: 'older', guards: [], puts: [{ key: 'node/2', value }] });
+    await expect.poll(warnings, POLL_OPTIONS).toEqual([expect.stringContaining('these topics: amqp-.orders. Upgrade')]);
+  });
+});
 
 describe.each([
   ['a single node', () => undefined, [1]],

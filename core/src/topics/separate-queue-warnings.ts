@@ -1,0 +1,34 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { Cluster } from '../cluster/cluster.ts';
+import { supports } from '../cluster/features.ts';
+import type { StorageProblem } from '../storage-options.ts';
+import { listOfTopics } from './policy-risks.ts';
+import { SEPARATE_QUEUE_PREFIX } from './separate-queues.ts';
+import { globMatches, ruleOf } from './settings.ts';
+import type { TopicTable } from './table.ts';
+
+/** Reports the settings that do not reach an AMQP queue because it is stored in a separate topic. */
+export function separateQueueWarnings(table: TopicTable, cluster: Cluster | undefined): StorageProblem[] {
+  const { rules } = table.policy;
+  const older = [...(cluster?.nodes() ?? [])].find(([, row]) => row.state === 'up' && !supports(row, 'queue-rules'));
+  const bypassed = new Set<string>();
+  const differing: string[] = [];
+  for (const { name, overrides } of table.rows()) {
+    // dead letters are not redirected, or anyone who may declare a queue of that name could read them
+    const target = table.get(name)?.topic.settings.deadLetterTopic;
+    if (target !== undefined && target !== name && table.get(SEPARATE_QUEUE_PREFIX + target)) bypassed.add(target);
+    if (older === undefined || !name.startsWith(SEPARATE_QUEUE_PREFIX)) continue;
+    const olderRule = rules.find(({ match }) => globMatches(match, name));
+    if (!isDeepStrictEqual(ruleOf(name, overrides, rules), olderRule)) differing.push(name);
+  }
+  const warnings = [...bypassed].map(
+    (queue): StorageProblem => ({
+      code: 'DEAD_LETTERS_BYPASS_QUEUE',
+      where: 'topic rules',
+      detail: `the AMQP queue ${queue} does not get the dead letters that go to the topic ${queue}. If its consumers should read them, set deadLetterTopic: ${SEPARATE_QUEUE_PREFIX}${queue}`,
+    }),
+  );
+  if (differing.length === 0) return warnings;
+  const detail = `it runs an older release, which does not apply the rule for a queue's name to these topics: ${listOfTopics(differing)}. Upgrade it, or add rules for the topics' own names`;
+  return [...warnings, { code: 'RULES_DIFFER', where: `node ${older?.[0]}`, detail }];
+}
