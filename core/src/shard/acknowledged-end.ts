@@ -21,8 +21,9 @@ export function recordAcknowledged(log: LogView, open: OpenSegment): Promise<voi
 export function recordAllOn(instance: string, logs: Iterable<LogView>): void {
   for (const log of logs) {
     const { open } = log;
-    if (open?.instance.name === instance && log.phase === 'ready')
-      open.damageRecorded ??= recordAcknowledged(log, open);
+    if (open?.instance.name !== instance || log.phase !== 'ready' || open.recordedEnd === log.committed) continue;
+    open.recordedEnd = log.committed;
+    void recordAcknowledged(log, open);
   }
 }
 

@@ -31,8 +31,8 @@ export class OpenSegment {
   readonly openedAt: number;
   /** Resolves when Meta has recorded this segment as open and the previous one as sealed. */
   recorded: Promise<void> = Promise.resolve();
-  /** Set once a read has found records missing or damaged. */
-  damageRecorded: Promise<void> | undefined;
+  /** The acknowledged end that Meta has, because the store has lost records. */
+  recordedEnd: number | undefined;
   /** True if the segment must be sealed before the next append, whatever its size. */
   mustRoll = false;
   /** The segment uses the engine's reserve, and takes only transaction markers. */

@@ -47,8 +47,12 @@ async function afterLoss({ kept = 2, durability = 'fsync', nodes = 1, isShared =
     write,
     storage,
     read: async () => await run(readAll(await shardOf(storage(), 't'))),
-    acceptLosses: () => run(storage().acceptLosses('t')),
+    acceptLosses: (name = 't') => run(storage().acceptLosses(name)),
     restorePrimary: () => putBack(primary),
+    /** @returns a function that takes the store back to this moment */
+    replica(entries = copy()) {
+      return () => putBack(entries);
+    },
     /** In a cluster, another node takes over. */
     async restart(how: (typeof STOPS)[number]) {
       const id = owner();
@@ -107,6 +111,19 @@ test('a loss that another topic of the store has found outlasts a kill', async (
   await expect(world.write('f')).rejects.toMatchObject(CORRUPT);
   expect(await world.acceptLosses()).toMatchObject([{ base: 2 }]);
   expect(await world.write('g')).toBeGreaterThanOrEqual(4);
+});
+
+test('a second loss in the same process is remembered too', async () => {
+  const world = await afterLoss({ kept: 4, isShared: true });
+  await expect(world.write('y', 'other')).rejects.toThrow();
+  await world.acceptLosses('other');
+  const goBack = world.replica();
+  expect(await world.write('e')).toBe(4);
+  await world.write('z', 'other');
+  goBack();
+  await expect(world.write('z', 'other')).rejects.toThrow();
+  await world.restart('a kill');
+  await expect(world.write('f')).rejects.toMatchObject(CORRUPT);
 });
 
 test('a loss that only the stop has found outlasts it', async () => {

@@ -92,8 +92,6 @@ export class Marker {
   readonly #options: MarkerOptions;
   /** The last {@link MediumRow.stamp} that this process has found in the store. */
   #stamp: string | undefined;
-  /** The last marker that was read, unless it was this cluster's. */
-  #foreign: string | undefined;
   #hasPutReadable = false;
   #followed: { readonly first: string; readonly last: string; readonly at: number } | undefined;
 
@@ -122,12 +120,22 @@ export class Marker {
   async check(options: RetryingOptions, isForSegment = false): Promise<Verdict> {
     const { meta, clock, random } = this.#options;
     const { row, revision } = await this.#loadRow();
+    const save = (changes: Partial<MediumRow>): Promise<{ readonly ok: boolean }> => {
+      const value = mediumCodec.encode({ ...row, ...changes });
+      return meta.commit({
+        id: random.uuid(),
+        guards: [{ key: MEDIUM_KEY, revision }],
+        puts: [{ key: MEDIUM_KEY, value }],
+      });
+    };
     let mark = await this.#readOrCreatePlace(row, options);
     if (mark === undefined && row.marked)
       mark = await sleep({ clock }, REREAD_AFTER_MS).then(() => this.#read(row, options));
     // a missing marker does not give the store back to its previous owner
-    if (mark !== undefined) this.#foreign = mark === expectedMarker(row) ? undefined : mark;
-    if (this.#foreign?.startsWith(row.cluster)) return { kind: 'restored', error: this.#restoredError(this.#foreign) };
+    const found = mark ?? row.foreign;
+    const foreign = found !== expectedMarker(row) && found?.startsWith(row.cluster) ? found : undefined;
+    if (foreign !== row.foreign) return await save({ foreign }).then(() => this.check(options, isForSegment));
+    if (foreign !== undefined) return { kind: 'restored', error: this.#restoredError(foreign) };
     if (mark !== undefined && mark !== expectedMarker(row)) throw this.#differentDataError();
     if (row.marked) {
       if (mark !== undefined && (await this.#hasStamp(row, options, isForSegment))) return { kind: 'owned' };
@@ -143,9 +151,7 @@ export class Marker {
     }
     const stamp = row.marked ? `${MARKER_OBJECT}-${random.uuid()}` : undefined;
     if (stamp !== undefined) await this.#put(stamp, stamp, options);
-    const value = mediumCodec.encode({ ...row, marked: true, ...(stamp !== undefined && { stamp }) });
-    const guards = [{ key: MEDIUM_KEY, revision }];
-    const { ok } = await meta.commit({ id: random.uuid(), guards, puts: [{ key: MEDIUM_KEY, value }] });
+    const { ok } = await save({ marked: true, ...(stamp !== undefined && { stamp }) });
     if (!ok && isForSegment) return await this.check(options, isForSegment);
     if (ok) this.#stamp = stamp;
     return { kind: row.marked ? 'replaced' : 'owned' };
@@ -214,13 +220,17 @@ export class Marker {
     const once = { ...options, mayBeRefused: true };
     const isServed = async (): Promise<boolean> =>
       (await store.head(names.keyOf(READABLE_OBJECT), once).catch(() => {})) !== undefined;
-    if (await isServed()) return true;
-    if (this.#hasPutReadable) return false;
-    this.#hasPutReadable = await this.#put(READABLE_OBJECT, 'x', once).then(
-      () => true,
-      () => false,
-    );
-    return this.#hasPutReadable && (await isServed());
+    if (!(await isServed())) {
+      // a store that denies all reads gets only one version of it
+      if (this.#hasPutReadable) return false;
+      this.#hasPutReadable = await this.#put(READABLE_OBJECT, 'x', once).then(
+        () => true,
+        () => false,
+      );
+      if (!(await isServed())) return false;
+    }
+    this.#hasPutReadable = false;
+    return true;
   }
 
   #put(object: string, text: string, options: RetryingOptions): Promise<void> {

@@ -23,6 +23,8 @@ export interface MediumRow {
   readonly marked: boolean;
   /** The marker's content if it is more than the cluster's name, which is the case after a restore from the archive. */
   readonly mark?: string;
+  /** The marker of the cluster that has replaced this one, as it was last read. */
+  readonly foreign?: string | undefined;
   /** Set when a missing marker was replaced. Only the store in which that happened has an object with this name. */
   readonly stamp?: string;
 }

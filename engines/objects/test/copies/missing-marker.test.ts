@@ -31,6 +31,14 @@ async function worldWith(kind: string, { isLakeUsed = true, size = 1 } = {}) {
   };
 }
 
+function denyListing(bucket) {
+  const get = bucket.get.bind(bucket);
+  const deny = () => {
+    throw errorResponse('denied', 'AccessDenied', 403);
+  };
+  Object.assign(bucket, { list: deny, get: (key) => (bucket.objects.has(key) ? get(key) : deny()) });
+}
+
 describe.each(['objects', 'files'])('on a store of %s', (kind) => {
   test.each([
     ['without segments', false, 'a restart'],
@@ -109,11 +117,7 @@ test.each([false, true])(
   'without the right to list, an expired marker is written again (used: %s)',
   async (isLakeUsed) => {
     const world = await worldWith('objects', { isLakeUsed });
-    const get = world.bucket.get.bind(world.bucket);
-    world.bucket.get = (key) => {
-      if (!world.bucket.objects.has(key)) throw errorResponse('denied', 'AccessDenied', 403);
-      return get(key);
-    };
+    denyListing(world.bucket);
     world.expireMarker();
     await world.restart();
     await world.skip(MINUTE);
@@ -157,6 +161,32 @@ test.each([true, false])(
     owner.kill();
   },
 );
+
+test('without the right to list, a running node replaces its marker each time that it expires', async () => {
+  const world = await worldWith('objects');
+  denyListing(world.bucket);
+  for (const _ of [1, 2]) {
+    world.expireMarker();
+    await world.skip(7 * MINUTE);
+    expect(world.status()).toMatchObject({ problems: [], warnings: [AT_RISK] });
+  }
+  world.cluster.kill();
+});
+
+test('without the right to list, a cluster remembers that it was replaced', async () => {
+  const world = await worldWith('objects');
+  const { random, clock, stores } = world.cluster;
+  world.cluster.kill();
+  (await world.cluster.restored(random, {}, Object.assign(new Installation(random, {}, clock), { stores }))).kill();
+  denyListing(world.bucket);
+  await expect(world.restart()).rejects.toThrow('belongs to another cluster');
+  world.expireMarker();
+  // the start does not wait for the denied reads
+  await world.restart().catch(() => {});
+  await world.skip(MINUTE);
+  expect(world.bucket.objects.has(`${world.markers()[0]?.split('/')[0]}/medium`)).toBe(false);
+  world.cluster.kill();
+});
 
 test('a wrong archive is not adopted without an operator, and the right one is used again', async () => {
   const world = await worldWith('objects', { isLakeUsed: false });
