@@ -125,7 +125,9 @@ describe.each(['aws', 'minio'])('On a bucket that behaves as S3 documents, the %
     ]) {
       const settings = { prefix: 'robust/', tags: { team: 'data' } };
       const { open, health, ctx } = await world(client, new AwsRules({ lifecycle }), settings);
-      await (await open()).maintain({ requestBudget: 10, signal: ctx.signal });
+      const engine = await open();
+      await engine.tableFiles('orders').put('orders/file', Buffer.from('x'));
+      await engine.maintain({ requestBudget: 10, signal: ctx.signal });
       expect(health.at(-1)?.warnings, lifecycle).toEqual(isWarned ? [expect.stringContaining('"old"')] : undefined);
     }
   });
