@@ -105,8 +105,14 @@ export interface StorageStatus {
   readonly problems: readonly StorageProblem[];
   /** Issues that need attention, although every topic is served. */
   readonly warnings?: readonly StorageProblem[];
+  /** Further warnings, whose codes are not a fixed list. */
+  readonly notices?: readonly Notice[];
   readonly engines: readonly { readonly instance: string; readonly use: string; readonly health: EngineHealth }[];
   readonly loops: readonly { readonly name: string; readonly lastProgressMs: number; readonly healthy: boolean }[];
+}
+
+export interface Notice extends Omit<StorageProblem, 'code'> {
+  readonly code: string;
 }
 
 export interface StorageProblem {
@@ -115,12 +121,10 @@ export interface StorageProblem {
     | 'ENGINE_UNHEALTHY'
     | 'LOOP_STUCK'
     | 'MAINTENANCE_BEHIND'
-    | 'STORE_AT_RISK'
     | 'ARCHIVE_OVERDUE'
     | 'CLOCKS_DIFFER'
     | 'RULES_DIFFER'
     | 'RULES_HELD'
-    | 'DEAD_LETTERS_BYPASS_QUEUE'
     | 'ROLE_MISSING'
     | 'NODE_IMPAIRED'
     | 'NO_REDUNDANCY'

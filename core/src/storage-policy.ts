@@ -5,7 +5,7 @@ import type { SharedPolicy } from './cluster/shared-policy.ts';
 import { requireFeature } from './cluster/used-features.ts';
 import type { ShardEnvironment } from './shard/environment.ts';
 import type { PolicyOptions } from './storage-interface.ts';
-import type { StorageProblem } from './storage-options.ts';
+import type { Notice, StorageProblem } from './storage-options.ts';
 import { exceededLimitWarnings, storedBatchWarnings } from './topics/batch-limits.ts';
 import { checkPolicy } from './topics/check-policy.ts';
 import { HeldRules } from './topics/held-rules.ts';
@@ -45,11 +45,11 @@ export class StoragePolicy {
     }
   }
 
-  warnings(): StorageProblem[] {
-    return [...this.#heldWarnings(), ...separateQueueWarnings(this.#table, this.#environment.cluster)];
+  notices(): Notice[] {
+    return separateQueueWarnings(this.#table, this.#environment.cluster);
   }
 
-  #heldWarnings(): StorageProblem[] {
+  warnings(): StorageProblem[] {
     const topics = this.#heldPaths().map(([name, paths]) => `${name} (${paths.join(', ')})`);
     if (topics.length === 0) return [];
     const detail = `the configured rules put records at risk, so these topics keep their previous settings: ${listOfTopics(topics)}. Correct the rules, or accept them: robust-server cluster rules --apply --accept-data-loss`;

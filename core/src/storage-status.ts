@@ -3,7 +3,7 @@
 import type { Loop } from './async/loop.ts';
 import { messageWithHint, type StorageError } from './errors.ts';
 import type { ShardLog } from './shard/log.ts';
-import type { EngineInstance, StorageProblem, StorageStatus } from './storage-options.ts';
+import type { EngineInstance, Notice, StorageProblem, StorageStatus } from './storage-options.ts';
 import { exceededLimitWarnings } from './topics/batch-limits.ts';
 import { listOfTopics } from './topics/policy-risks.ts';
 import type { TopicTable } from './topics/table.ts';
@@ -21,6 +21,7 @@ export interface StatusParts {
   readonly replaced?: StorageError | undefined;
   /** What is wrong with the cluster. */
   readonly cluster?: readonly StorageProblem[];
+  readonly notices?: readonly Notice[];
   /** Why this node cannot serve as a member of its cluster. */
   readonly impaired?: readonly StorageProblem[];
 }
@@ -64,8 +65,9 @@ export function storageStatus(parts: StatusParts): StorageStatus {
         where: instance,
         detail: health.detail,
       });
+  const notices = [...(parts.notices ?? [])];
   for (const { instance, health } of engines)
-    for (const detail of health.warnings ?? []) warnings.push({ code: 'STORE_AT_RISK', where: instance, detail });
+    for (const detail of health.warnings ?? []) notices.push({ code: 'STORE_AT_RISK', where: instance, detail });
   const loops = parts.loops.map((loop) => ({
     name: loop.name,
     lastProgressMs: loop.sinceProgressMs,
@@ -78,7 +80,7 @@ export function storageStatus(parts: StatusParts): StorageStatus {
         where: loop.name,
         detail: `no progress for ${Math.round(loop.lastProgressMs / 1000)} s`,
       });
-  return { ready: problems.length === 0 && !parts.draining, problems, warnings, engines, loops };
+  return { ready: problems.length === 0 && !parts.draining, problems, warnings, notices, engines, loops };
 }
 
 export function absentEngine(instance: string, topics: readonly string[]): StorageProblem {

@@ -464,6 +464,7 @@ class NodeStorage implements InternalStorage {
       absent: this.#background.absent,
       draining: this.#draining,
       replaced: this.#cluster.replaced,
+      notices: this.#policies.notices(),
       cluster: [
         ...this.#cluster.warnings(),
         ...this.#policies.warnings(),

@@ -97,6 +97,14 @@ export function instanceOf(
   });
 }
 
+/**
+ * Such a store takes no writes, and so no manifest, while Meta has segments on it. It may only be misconfigured, so
+ * nothing but an operator's command gives those up.
+ */
+export function isEmptied({ engines }: Pick<ShardEnvironment, 'engines'>, instance: string): boolean {
+  return engines.get(instance)?.health.detail.startsWith('INSTANCE_CHANGED') === true;
+}
+
 /** False for a node-local engine on a disposable broker. */
 export function mayStoreOn({ traits }: ShardEnvironment, { capabilities }: EngineInstance): boolean {
   return traits?.isDisposable !== true || capabilities.placement === 'cluster';

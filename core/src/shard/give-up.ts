@@ -1,6 +1,6 @@
 /** Handles data loss that an operator has accepted: offsets that no copy can supply become gaps. */
 import type { SegmentRow } from './chain.ts';
-import { isUnconfigured } from './environment.ts';
+import { isEmptied, isUnconfigured } from './environment.ts';
 import { isDamage } from './failure.ts';
 import type { ShardLog } from './log.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
@@ -31,18 +31,18 @@ async function giveUpUnreadable(log: ShardLog): Promise<void> {
     if (await isReadable(log, row)) continue;
     const remains = await findRemains(log, row);
     if (remains.ranges.length > 0)
-      await salvage(log, row, remains, isOnEmptiedStore(log, row) ? log.topic.settings.engine : row.instance);
+      await salvage(
+        log,
+        row,
+        remains,
+        isEmptied(log.environment, row.instance) ? log.topic.settings.engine : row.instance,
+      );
     else if (await leaveOffsetGap(log, row)) await log.recorder.deleteUnused(row);
   }
   // these would wait for a manifest, which that store refuses while it lacks them
   for (const row of log.deleting)
-    if (isOnEmptiedStore(log, row) && !(await isReadable(log, row))) await log.recorder.deleteUnused(row);
+    if (isEmptied(log.environment, row.instance) && !(await isReadable(log, row))) await log.recorder.deleteUnused(row);
   log.repairs.forgetDamage();
-}
-
-/** Such a store takes no writes while Meta has segments on it. It may only be misconfigured, so an operator decides. */
-function isOnEmptiedStore({ environment }: ShardLog, { instance }: SegmentRow): boolean {
-  return environment.engines.get(instance)?.health.detail.startsWith('INSTANCE_CHANGED') === true;
 }
 
 async function isReadable(log: ShardLog, row: SegmentRow): Promise<boolean> {

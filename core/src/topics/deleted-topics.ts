@@ -9,7 +9,7 @@ import type { MetaEntry, MetaMutation } from '../meta/port.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { pagesOf, rowsOf } from '../meta/rows-of.ts';
 import { type SegmentRow, segmentIdPrefix } from '../shard/chain.ts';
-import type { ShardEnvironment } from '../shard/environment.ts';
+import { isEmptied, type ShardEnvironment } from '../shard/environment.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { deleteWithPrefix, emptyPrefixes } from './empty-prefixes.ts';
 import { deletingKey, type TopicRow } from './table.ts';
@@ -181,7 +181,8 @@ async function deleteSegment(
   const instance = environment.engines.get(name);
   if (instance === undefined) return false; // the instance is not currently configured
   if (incarnation !== undefined && incarnation !== instance.engine.incarnation) return true;
-  if (!environment.mayDelete({ instance: name, id }) && !environment.shortage.isStoreFull(name)) return false;
+  const takesNoManifest = environment.shortage.isStoreFull(name) || isEmptied(environment, name);
+  if (!environment.mayDelete({ instance: name, id }) && !takesNoManifest) return false;
   try {
     await instance.engine.delete(id);
     environment.counters.deletedSegments.value++;

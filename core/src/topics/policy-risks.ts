@@ -68,6 +68,7 @@ export function settingsToHold(
   const losesArchive = loses(({ settings }) => instancesOf(settings).length > 1);
   if (canStay && (losesArchive || weakerStorage(before.settings, after.settings, engines) !== undefined))
     paths.push(...STORAGE_PATHS.filter(isChanged));
+  if (canStay && losesArchive && isChanged('archive.keepLocal')) paths.push('archive.keepLocal');
   if (loses(({ settings }) => tableSettingsOf(settings))) paths.push(...TABLE_PATHS.filter(isChanged));
   if (loses(({ settings }) => settings.deadLetterTopic)) paths.push('deadLetterTopic');
   return new Map(paths.map((path) => [path, valueAt(before.settings, path)]));

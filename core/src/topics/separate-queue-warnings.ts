@@ -1,14 +1,14 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Cluster } from '../cluster/cluster.ts';
 import { supports } from '../cluster/features.ts';
-import type { StorageProblem } from '../storage-options.ts';
+import type { Notice } from '../storage-options.ts';
 import { listOfTopics } from './policy-risks.ts';
 import { SEPARATE_QUEUE_PREFIX } from './separate-queues.ts';
 import { globMatches, ruleOf } from './settings.ts';
 import type { TopicTable } from './table.ts';
 
 /** Reports the settings that do not reach an AMQP queue because it is stored in a separate topic. */
-export function separateQueueWarnings(table: TopicTable, cluster: Cluster | undefined): StorageProblem[] {
+export function separateQueueWarnings(table: TopicTable, cluster: Cluster | undefined): Notice[] {
   const { rules } = table.policy;
   const older = [...(cluster?.nodes() ?? [])].find(([, row]) => row.state === 'up' && !supports(row, 'queue-rules'));
   const bypassed = new Set<string>();
@@ -22,7 +22,7 @@ export function separateQueueWarnings(table: TopicTable, cluster: Cluster | unde
     if (!isDeepStrictEqual(ruleOf(name, overrides, rules), olderRule)) differing.push(name);
   }
   const warnings = [...bypassed].map(
-    (queue): StorageProblem => ({
+    (queue): Notice => ({
       code: 'DEAD_LETTERS_BYPASS_QUEUE',
       where: 'topic rules',
       detail: `the AMQP queue ${queue} does not get the dead letters that go to the topic ${queue}. If its consumers should read them, set deadLetterTopic: ${SEPARATE_QUEUE_PREFIX}${queue}`,

@@ -96,6 +96,7 @@ export class Readiness {
           where: instance,
           detail: health.detail,
         });
+    warnings.push(...(storage?.notices ?? []));
     for (const warning of this.listeners().flatMap((listener) => listener.certificateWarnings?.() ?? []))
       warnings.push({ code: 'CERTIFICATE_EXPIRES', ...warning });
     warnings.push(...this.warningSources.flatMap((source) => source()));

@@ -5,6 +5,12 @@ import memoryEngine from '@robustmq/engine-memory';
 import { segmentCodec } from '../../../../core/src/shard/chain.ts';
 import { POLICY, YearCluster } from '../year/cluster.ts';
 
+/** With all warnings in one list, as a server shows them. */
+export function statusOf(storage) {
+  const { notices, ...status } = storage.status();
+  return { ...status, warnings: [...status.warnings, ...notices] };
+}
+
 export class Installation extends YearCluster {
   size = 1;
   /** The rule that is left out, to show that the simulation needs it. */

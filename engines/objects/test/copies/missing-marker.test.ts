@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { errorResponse } from '../support/bucket.ts';
 import { lakeWorld } from '../year/lake-world.ts';
 import { MINUTE } from '../year/skipping-clock.ts';
-import { Installation } from './installation.ts';
+import { Installation, statusOf } from './installation.ts';
 
 const AT_RISK = { code: 'STORE_AT_RISK', where: 'lake' };
 const CHANGED = { code: 'ENGINE_UNHEALTHY', where: 'lake', detail: expect.stringContaining('INSTANCE_CHANGED') };
@@ -20,7 +20,7 @@ async function worldWith(kind: string, { isLakeUsed = true, size = 1 } = {}) {
     markers,
     local: await world.write('local', ['a']),
     stored: isLakeUsed ? await world.write('t', ['b', 'c']) : [],
-    status: () => world.storage().status(),
+    status: () => statusOf(world.storage()),
     expireMarker: () => markers().map((key) => objects.delete(key)),
     /** @returns a function that puts the objects back */
     empty() {
@@ -157,7 +157,7 @@ test.each([true, false])(
       site.kill();
     }
     await owner.boot();
-    expect(owner.running[0].storage.status()).toMatchObject({ problems: [], warnings: [AT_RISK] });
+    expect(statusOf(owner.running[0].storage)).toMatchObject({ problems: [], warnings: [AT_RISK] });
     owner.kill();
   },
 );
@@ -205,9 +205,11 @@ test('a wrong archive is not adopted without an operator, and the right one is u
   world.cluster.kill();
 });
 
-test('an emptied store is used again once its topics are deleted', async () => {
-  const world = await worldWith('objects');
-  await world.skip(5 * MINUTE);
+test('an emptied archive is used again once its topics are deleted', async () => {
+  const world = await worldWith('objects', { isLakeUsed: false });
+  await world.create('t', { archive: { to: 'lake', within: MINUTE } });
+  await world.write('t', ['a']);
+  await world.skip(8 * MINUTE);
   world.empty();
   await world.restart();
   await world.run(world.storage().deleteTopic('t'));

@@ -11,7 +11,7 @@ import { consume } from '../../../../core/test/storage/consume.ts';
 import { cases, seed } from '../../../../test/support/seeds.ts';
 import { BUCKET_RULES, impose } from '../support/bucket-rules.ts';
 import { HOUR, MINUTE } from '../year/skipping-clock.ts';
-import { Installation } from './installation.ts';
+import { Installation, statusOf } from './installation.ts';
 
 const SEEDS = Array.from({ length: cases(8) }, (_, at) => seed + at);
 const EVENTS = 10;
@@ -65,7 +65,10 @@ async function simulate(seed, rule, Leases = StoreLeases) {
   }
 
   function expectWarning() {
-    const reports = site.running.flatMap(({ storage }) => [...storage.status().problems, ...storage.status().warnings]);
+    const reports = site.running.flatMap(({ storage }) => [
+      ...storage.status().problems,
+      ...statusOf(storage).warnings,
+    ]);
     expect(
       reports.map(({ where }) => where),
       `a warning, after ${made}`,

@@ -5,7 +5,7 @@ import { readAll } from '../../../../core/test/storage/harness.ts';
 import { BUCKET_RULES, impose } from '../support/bucket-rules.ts';
 import { lakeWorld } from '../year/lake-world.ts';
 import { HOUR, MINUTE } from '../year/skipping-clock.ts';
-import { Installation } from './installation.ts';
+import { Installation, statusOf } from './installation.ts';
 
 const headOf = (lastId) => rowCodec('Y', 1, (json) => json).encode({ head: { lastId } });
 
@@ -52,11 +52,11 @@ test('a refused deletion is a warning until the store accepts it, and the node s
   const { skip, storage, lift } = await worldWith('write-once');
   await skip(5 * HOUR);
   const warning = { code: 'STORE_AT_RISK', detail: expect.stringContaining('refuses deletions') };
-  expect(storage().status()).toMatchObject({
+  expect(statusOf(storage())).toMatchObject({
     ready: true,
     warnings: expect.arrayContaining([expect.objectContaining(warning)]),
   });
   lift();
   await skip(HOUR);
-  expect(storage().status().warnings).toEqual([]);
+  expect(statusOf(storage()).warnings).toEqual([]);
 });

@@ -25,6 +25,7 @@ export function topicsOfSource({ storage }: MirrorContext, name: string, source:
 export async function checkPatterns({ client, config, notCopied }: Source, view: SourceView): Promise<Finding[]> {
   const patterns = config.topics.filter((pattern) => !pattern.startsWith('!'));
   const exampleOf = (pattern: string): string => pattern.replaceAll('*', 'any-name').replaceAll('?', '_');
+  await notCopied.round(view);
   const hasQueues = notCopied.list().some((what) => what.startsWith('AMQP'));
   const ofQueues = hasQueues ? patterns.map((pattern) => SEPARATE_QUEUE_PREFIX + pattern) : [];
   const { topics } = await client.metadata([...new Set([...patterns, ...ofQueues].map(exampleOf))]);
