@@ -88,6 +88,8 @@ export interface EngineHealth {
    * then fails `/livez` and exits. Never set it for a cause outside the process, such as a store or a disk.
    */
   readonly needsRestart?: boolean;
+  /** With `failed`: the store has lost its data, and takes no writes until Meta has no segments on it. */
+  readonly isEmptied?: boolean;
   /** What puts the instance's data at risk, even if it works now. `status` shows each as STORE_AT_RISK. */
   readonly warnings?: readonly string[];
 }

@@ -22,11 +22,12 @@ export class EngineHealthTracker {
     this.#log = log;
   }
 
-  report({ status, detail, needsRestart, warnings }: EngineHealth): void {
+  report({ status, detail, needsRestart, isEmptied, warnings }: EngineHealth): void {
     this.last = {
       status,
       detail,
       ...(status === 'failed' && needsRestart === true && { needsRestart }),
+      ...(status === 'failed' && isEmptied === true && { isEmptied }),
       ...(Array.isArray(warnings) && { warnings }),
     };
     for (const listener of this.#listeners) listener(this.last);

@@ -97,12 +97,9 @@ export function instanceOf(
   });
 }
 
-/**
- * Such a store takes no writes, and so no manifest, while Meta has segments on it. It may only be misconfigured, so
- * nothing but an operator's command gives those up.
- */
+/** Such a store takes no manifest. It may just be misconfigured, so only an operator gives up its segments. */
 export function isEmptied({ engines }: Pick<ShardEnvironment, 'engines'>, instance: string): boolean {
-  return engines.get(instance)?.health.detail.startsWith('INSTANCE_CHANGED') === true;
+  return engines.get(instance)?.health.isEmptied === true;
 }
 
 /** False for a node-local engine on a disposable broker. */

@@ -22,8 +22,8 @@ export class HealthAggregator {
   }
 
   /** Records the current health of `part`. `undefined` means healthy. */
-  update(part: string, health: EngineHealth | StorageError | undefined): void {
-    this.#parts.set(part, health === undefined ? HEALTHY : 'status' in health ? health : failedHealth(health));
+  update(part: string, health: EngineHealth | StorageError = HEALTHY, isEmptied = false): void {
+    this.#parts.set(part, 'status' in health ? health : { status: 'failed', detail: describeError(health), isEmptied });
     const all = [...this.#parts.values()];
     const worst = BY_SEVERITY.flatMap((status) => all.find((one) => one.status === status) ?? []).at(0) ?? HEALTHY;
     if (worst.status === this.#last.status && worst.detail === this.#last.detail) return;
@@ -43,8 +43,4 @@ export class HealthAggregator {
   #send(): void {
     this.#report({ ...this.#last, ...(this.#warnings.size > 0 && { warnings: [...this.#warnings.values()] }) });
   }
-}
-
-function failedHealth(error: StorageError): EngineHealth {
-  return { status: 'failed', detail: describeError(error) };
 }

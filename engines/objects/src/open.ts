@@ -138,8 +138,8 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       openLease: (id) =>
         leaseStore && storeLeases.open(leasedStore({ ...shared, store: leaseStore, names, id, lost: leaseLost })),
       onUnwritable: (error) => health.update('first write', error),
-      onError: (error) => {
-        health.update('ownership', error);
+      onError: (error, isEmptied) => {
+        health.update('ownership', error, isEmptied);
         if (error?.code === 'INSTANCE_CHANGED') lost(error);
       },
       ...(backend.createPlace === undefined ? {} : { createPlace: withStorageErrors(backend.createPlace, backend) }),

@@ -31,7 +31,7 @@ export interface OwnershipOptions extends MarkerOptions {
   /** Called when the store has answered for the first time. */
   prepare(mayWrite: boolean): Promise<void>;
   /** Called with the error when ownership cannot be confirmed, and with `undefined` once it is confirmed. */
-  onError(error: StorageError | undefined): void;
+  onError(error: StorageError | undefined, isEmptied?: boolean): void;
   /** Reports why the lease cannot be written, and later that it was. */
   onUnwritable(error: StorageError | undefined): void;
   /** Reports that a missing marker was replaced, and `undefined` a day later. */
@@ -186,7 +186,7 @@ export class StoreOwnership {
       try {
         await this.#checkAtStart();
         this.#failure = undefined;
-        this.#options.onError(this.#verdict?.error);
+        this.#options.onError(this.#verdict?.error, this.#verdict?.kind === 'wrong-store');
         return;
       } catch (cause) {
         const error =
@@ -227,7 +227,7 @@ export class StoreOwnership {
     succeeded();
     const before = this.#verdict?.error;
     this.#verdict = verdict;
-    if (before?.message !== verdict.error?.message) onError(verdict.error);
+    if (before?.message !== verdict.error?.message) onError(verdict.error, verdict.kind === 'wrong-store');
   }
 
   async #prepare(): Promise<void> {

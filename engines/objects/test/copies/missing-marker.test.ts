@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { isEmptied } from '../../../../core/src/shard/environment.ts';
 import { errorResponse } from '../support/bucket.ts';
 import { lakeWorld } from '../year/lake-world.ts';
 import { MINUTE } from '../year/skipping-clock.ts';
@@ -240,3 +241,29 @@ test('a copy of a node is refused although the marker has expired', async () => 
   copy.kill();
   world.cluster.kill();
 });
+
+test.each([
+  ['was emptied', true, (world) => world.empty()],
+  ['was restored into another cluster', false, restoreElsewhere],
+  ['has the generation of a copy', false, writeForeignGeneration],
+])('a store that %s counts as emptied: %s', async (_, expected, change) => {
+  const world = await worldWith('objects');
+  await change(world);
+  await world.skip(7 * MINUTE);
+  const { problems, engines } = world.status();
+  expect(problems).toContainEqual(CHANGED);
+  expect(isEmptied({ engines: new Map(engines.map((one) => [one.instance, one])) }, 'lake')).toBe(expected);
+  world.cluster.kill();
+});
+
+async function restoreElsewhere({ cluster }) {
+  const { random, clock, stores } = cluster;
+  (await cluster.restored(random, {}, Object.assign(new Installation(random, {}, clock), { stores }))).kill();
+}
+
+function writeForeignGeneration({ bucket, holding }) {
+  for (const [key, object] of holding('"pollMs"')) {
+    const generation = { ...JSON.parse(Buffer.from(object.bytes).toString()), number: 1000, token: 'copy' };
+    bucket.objects.set(key, { ...object, bytes: Buffer.from(JSON.stringify(generation)) });
+  }
+}
