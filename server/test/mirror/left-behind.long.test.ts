@@ -36,6 +36,22 @@ async function standbyOf(primary, ...rules) {
   return startSite([AMQP, ...following(primary, ...LOGIN, 'groups=[]')]);
 }
 
+/** Like release 0.1.2, the source then tells which kinds of state it has used, but not for which topics. */
+function withoutStateAnswers() {
+  const { request } = SourceClient.prototype;
+  const spy = vi.spyOn(SourceClient.prototype, 'request').mockImplementation(function (broker, api, body, ...rest) {
+    const isUnknown = api === 'DescribeConfigs' && body.resources[0]?.resourceName.startsWith('robustmq.state-in.');
+    const sent = isUnknown ? { resources: [{ ...body.resources[0], resourceName: 'unknown' }] } : body;
+    return request.call(this, broker, api, sent, ...rest);
+  });
+  onTestFinished(() => spy.mockRestore());
+}
+
+async function addApplication(site) {
+  await site.http('PUT', '/api/v1/users/app', { role: 'none', password: AMQP_PASSWORD });
+  await site.http('PUT', '/api/permissions/%2F/app', { configure: '.*', write: '.*', read: '.*' });
+}
+
 describe.each([
   ['tells its state', ['describe cluster']],
   ['lets the mirror read its internal topics', STATE],
@@ -163,16 +179,54 @@ test('release 0.1.1 is promoted with the permissions that it documents, unless t
   expect(await standby.run(PROMOTE)).toMatch(/Not copied: .*any MQTT sessions/);
 }, 120_000);
 
-test("a source's patterns follow a queue's name to its separate topic", async () => {
-  const primary = await startSite([AMQP]);
-  await primary.http('PUT', '/api/v1/users/app', { role: 'none', password: AMQP_PASSWORD });
-  await primary.http('PUT', '/api/permissions/%2F/app', { configure: '.*', write: '.*', read: '.*' });
-  await primary.run('pub orders-log one');
-  const channel = await channelOn(primary.node, { user: 'app' });
-  await channel.assertQueue('orders');
-  await send(channel, '', 'orders', 'waiting');
-  const limited = await standbyOf(primary, 'describe cluster');
-  expect(await limited.run(`${PROMOTE} --dry-run`)).toMatch(/may hide AMQP queues.*amqp-\.orders\*/s);
-  const standby = await startSite([AMQP, ...following(primary)]);
-  await expect(standby.run(PROMOTE)).rejects.toThrow('amqp-.orders: a queue reads it');
-}, 120_000);
+describe('a queue in a separate topic', () => {
+  async function withWaitingMessage(...queues) {
+    const primary = await startSite([AMQP]);
+    await addApplication(primary);
+    await primary.run('pub orders-log one');
+    const channel = await channelOn(primary.node, { user: 'app' });
+    for (const queue of queues) {
+      await channel.assertQueue(queue);
+      await send(channel, '', queue, 'waiting');
+    }
+    return { primary, channel };
+  }
+
+  test("is selected by the queue's name", async () => {
+    const { primary } = await withWaitingMessage('orders');
+    const standby = await startSite([AMQP, ...following(primary)]);
+    await expect(standby.run(PROMOTE)).rejects.toThrow('amqp-.orders: a queue reads it');
+  }, 120_000);
+
+  test("that the mirror's user cannot see stops a promotion until it is empty", async () => {
+    const { primary, channel } = await withWaitingMessage('orders', 'other');
+    const standby = await standbyOf(primary, 'describe cluster');
+    const refusal = /hides an AMQP queue that matches "orders\*" and has messages.*on amqp-\.orders\*/;
+    await expect(standby.run(PROMOTE)).rejects.toThrow(refusal);
+    const message = await channel.get('orders');
+    await expect(standby.run('mirror verify')).rejects.toThrow(refusal);
+
+    channel.ack(message);
+    await channel.checkQueue('orders');
+    expect(await standby.run(`${PROMOTE} --dry-run`)).toMatch(/may hide AMQP queues.*amqp-\.orders\*/s);
+    expect(await standby.run(PROMOTE)).toBe('Promoted orders-log. It accepts writes.\n');
+  }, 120_000);
+
+  test('is not disclosed if the user may not read its name, and stops nothing if it is excluded', async () => {
+    const { primary } = await withWaitingMessage('orders-secret', 'orders-old');
+    await primary.addUser('mirror', ...RECIPE, 'describe cluster');
+    await primary.run('acl add deny mirror all topic orders-secret');
+    const standby = await startSite(following(primary, ...LOGIN, 'topics=["orders*","!orders-old"]'));
+    expect(await standby.run(PROMOTE)).toBe('Promoted orders-log. It accepts writes.\n');
+  }, 120_000);
+
+  test('cannot be ruled out for an older source, so the promotion says that and names the permission', async () => {
+    const { primary } = await withWaitingMessage('orders');
+    withoutStateAnswers();
+    const standby = await standbyOf(primary, 'describe cluster');
+    const warning = /AMQP queues.*could not tell whether.*Read and DescribeConfigs on amqp-\.orders\*/;
+    expect(await standby.run(PROMOTE)).toMatch(warning);
+    await primary.run('acl add allow mirror read,describe-configs topic amqp-.orders*');
+    await expect(standby.run(PROMOTE)).rejects.toThrow('amqp-.orders: a queue reads it');
+  }, 120_000);
+});

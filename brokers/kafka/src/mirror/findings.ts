@@ -8,6 +8,8 @@ export interface Finding {
   readonly check: Check;
   /** `unknown`: the check could not be made. A `note` does not change the answer. */
   readonly kind: 'different' | 'unknown' | 'note';
+  /** On a note: the source cannot answer this check. That does not stop a promotion, but its result says so. */
+  readonly isUnchecked?: true;
   /** Absent if it concerns all compared topics of the source. */
   readonly topic?: string | undefined;
   /** Where the records first differ. */

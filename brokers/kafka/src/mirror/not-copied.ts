@@ -1,8 +1,9 @@
 import { ALL_UNCOPIED_STATE, type SourceConfig } from '@robustmq/core/internal';
 import { RESOURCE_TYPES } from '../admin/config-resource.ts';
-import { UNCOPIED_STATE } from '../admin/standby-configs.ts';
+import { STATE_PREFIX, UNCOPIED_STATE } from '../admin/standby-configs.ts';
 import { ERRORS } from '../error-codes.ts';
 import type { SourceClient } from './client/source-client.ts';
+import type { TopicState } from './compare/topic-state.ts';
 import type { MirrorContext } from './context.ts';
 import type { Finding } from './findings.ts';
 import type { SourceView } from './source-view.ts';
@@ -41,6 +42,15 @@ export class NotCopied {
   /** Keeps the last answer while the source gives none. */
   async round(view: SourceView): Promise<void> {
     this.#told = (await this.#ask(view)) ?? this.#told;
+  }
+
+  /** See admin/topic-state-configs.ts. Undefined if the source does not tell, as in releases up to 0.1.2. */
+  async stateIn({ brokers }: SourceView, place: string, configurationKeys: string[]): Promise<TopicState | undefined> {
+    const resources = [{ resourceType: RESOURCE_TYPES.broker, resourceName: STATE_PREFIX + place, configurationKeys }];
+    const [told] = (await this.#client.request(brokers[0] ?? -1, 'DescribeConfigs', { resources })).results;
+    if (told?.errorCode === ERRORS.REQUEST_TIMED_OUT) throw new Error(told.errorMessage ?? 'it cannot read its state');
+    if (told?.errorCode !== ERRORS.NONE) return undefined;
+    return new Map(told.configs.map(({ name, value }) => [name, JSON.parse(value ?? '[]')]));
   }
 
   async #ask({ brokers }: SourceView): Promise<readonly string[] | undefined> {

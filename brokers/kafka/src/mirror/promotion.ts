@@ -60,11 +60,11 @@ export class Promotion {
     const force = options.force === true || (wanted.length > 0 && wanted.every(isForced));
     // an earlier command's force does not extend to new topics of the source
     const isWholeSource = options.topics === undefined && (options.force === true || !force);
-    let givenUp: Finding[] = [];
+    let findings: Finding[] = [];
     this.#commands++;
     try {
       if (isWholeSource || wanted.length > 0)
-        givenUp = await this.#run({
+        findings = await this.#run({
           ...options,
           force,
           topics: isWholeSource ? undefined : wanted.map(({ name }) => name),
@@ -79,7 +79,8 @@ export class Promotion {
       this.#commands--;
     }
     // also for topics that are promoted already, since an interrupted command has shown nothing
-    if (force) givenUp = givenUp.concat(await abortedTransactions(this.#context, named()).catch(notListed));
+    const aborted = force ? await abortedTransactions(this.#context, named()).catch(notListed) : [];
+    const givenUp = findings.filter(isProblem).concat(aborted);
     const groupsError = givenUp.find(({ check }) => check === 'positions')?.message;
     const topics = named().map(({ name, promoted }) => {
       if (promoted === undefined) throw notReady(`${name} became a mirror during the promotion`, 'Repeat the command');
@@ -87,7 +88,7 @@ export class Promotion {
     });
     if (topics.length === 0)
       throw notReady(`there is no mirror to promote. ${reasonsOf(givenUp)}`, 'See robust-server mirror status');
-    return { topics, givenUp };
+    return { topics, givenUp, unchecked: findings.filter(({ isUnchecked }) => isUnchecked) };
   }
 
   close(): void {
@@ -95,7 +96,7 @@ export class Promotion {
     void this.#loop.stop();
   }
 
-  /** @returns what a forced promotion has given up */
+  /** @returns what a forced promotion has given up, and the checks that the source could not answer */
   async #run(options: PromoteOptions, resumedId?: string): Promise<Finding[]> {
     const { mirrors, random, logger, signal } = this.#context;
     const { force = false } = options;
@@ -106,6 +107,7 @@ export class Promotion {
     };
     const compared = await this.#comparer.compare(options, force ? 'force' : 'promote');
     const before = problemsIn(compared);
+    const unchecked = compared.flatMap(({ findings }) => findings.filter(({ isUnchecked }) => isUnchecked));
     const wanted = compared.flatMap(({ mirrors }) => mirrors);
     const topics = (): Topic[] => {
       signal.throwIfAborted();
@@ -131,7 +133,7 @@ export class Promotion {
     }
     const givenUp = [...before, ...after];
     if (givenUp.length > 0) logger.warn({ givenUp: reasonsOf(givenUp) }, 'a promotion was forced');
-    return givenUp;
+    return [...givenUp, ...unchecked];
   }
 
   /** Leaves a promotion to its command for one round. */

@@ -111,6 +111,8 @@ export interface PromotionResult {
   readonly topics: readonly PromotedTopic[];
   /** What would have refused the promotion without `force`. */
   readonly givenUp: readonly Finding[];
+  /** The checks that the source could not answer, and that refuse no promotion. */
+  readonly unchecked: readonly Finding[];
 }
 
 export interface LateCopy {

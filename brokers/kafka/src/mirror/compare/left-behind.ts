@@ -3,8 +3,6 @@ import { filterMatches } from '@robustmq/broker-common';
 import { CatchAllNames } from '@robustmq/broker-common/internal';
 import { Pace, type Topic } from '@robustmq/core';
 import { errorMessage, holdOn, servicesOf, UNCOPIED_DATA } from '@robustmq/core/internal';
-import { RESOURCE_TYPES } from '../../admin/config-resource.ts';
-import { STATE_PREFIX } from '../../admin/standby-configs.ts';
 import { ERRORS } from '../../error-codes.ts';
 import { checkErrorCode } from '../client/errors.ts';
 import type { MirrorContext } from '../context.ts';
@@ -14,7 +12,7 @@ import { ASSUMED_QUEUE_ID } from '../source-details.ts';
 import { listOffsets, type SourceView } from '../source-view.ts';
 import { entriesIn } from './log-cursor.ts';
 import { logOf, sourceLogOf } from './partition.ts';
-import { findTopicState, QUEUES, type StateSearch, type TopicState } from './topic-state.ts';
+import { findTopicState, floorsOf, QUEUES, type StateSearch, type TopicState } from './topic-state.ts';
 
 const SAMPLED_RECORDS = 16;
 
@@ -59,13 +57,12 @@ export async function unfinishedQueues(
     await listOffsets(source.client, routes, 'end'),
   ];
   let unfinished = 'is not empty';
-  const progress = await stateOn(options, QUEUES, topics).catch((error: unknown) => {
+  const progress = await stateOn(options, QUEUES, topics).catch((error: unknown): undefined => {
     unfinished = `may not be empty (${errorMessage(error)}: give the mirror's user Read on ${QUEUES})`;
   });
   return topics.flatMap((topic): Finding[] => {
-    const [hold, floors, own] = [holdOn(topic), progress?.get(topic.name), view.routesOf(topic)];
-    if (hold?.id === ASSUMED_QUEUE_ID && progress !== undefined && floors === undefined) return [];
-    const floorOf = (shard: number): number => Math.max(floors?.[shard] ?? 0, hold?.from?.[shard] ?? 0);
+    if (holdOn(topic)?.id === ASSUMED_QUEUE_ID && progress?.has(topic.name) === false) return [];
+    const [floorOf, own] = [floorsOf(topic, progress), view.routesOf(topic)];
     if (own.every((route) => Math.max(startOf(route), floorOf(route.partition)) >= endOf(route))) {
       starts.set(topic.id, own.map(endOf));
       return [];
@@ -79,14 +76,9 @@ export async function unfinishedQueues(
 async function stateOn(options: Options, internalTopic: string, mirrors: readonly Topic[]): Promise<TopicState> {
   const { source, view, clock, signal } = options;
   const { client } = source;
-  const configurationKeys = mirrors.map(({ name }) => name);
-  const resources = [
-    { resourceType: RESOURCE_TYPES.broker, resourceName: STATE_PREFIX + internalTopic, configurationKeys },
-  ];
-  const [told] = (await client.request(view.brokers[0] ?? -1, 'DescribeConfigs', { resources })).results;
-  if (told?.errorCode === ERRORS.NONE)
-    return new Map(told.configs.map(({ name, value }) => [name, JSON.parse(value ?? '[]')]));
-  if (told?.errorCode === ERRORS.REQUEST_TIMED_OUT) throw new Error(told.errorMessage ?? 'it cannot read its state');
+  const names = mirrors.map(({ name }) => name);
+  const told = await source.notCopied.stateIn(view, internalTopic, names);
+  if (told !== undefined) return told;
 
   const [listed] = (await client.metadata([internalTopic], signal)).topics;
   if (listed === undefined) throw new Error(`it does not describe ${internalTopic}`);

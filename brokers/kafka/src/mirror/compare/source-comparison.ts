@@ -257,6 +257,8 @@ export class SourceComparison {
     const grown = topics.flatMap(({ name, shards }) =>
       view.topics.get(name)?.partitions.length === shards ? [] : name,
     );
+    // a hidden queue may have received a message during the checks
+    if (this.#selection.topics === undefined) this.#add(await checkPatterns(source, view));
     return [...created, ...grown].map((topic) => ({
       check: 'topics',
       kind: 'unknown',

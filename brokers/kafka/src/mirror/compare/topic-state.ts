@@ -4,6 +4,7 @@
  */
 import { readQueueRecord, SEPARATOR } from '@robustmq/broker-common/internal';
 import { expiresAt, type Pace, type Topic } from '@robustmq/core';
+import { holdOn } from '@robustmq/core/internal';
 import { type ComparedLog, entriesIn } from './log-cursor.ts';
 
 export const QUEUES = '__queues';
@@ -76,6 +77,12 @@ export async function findTopicState(search: StateSearch): Promise<TopicState> {
       for (const name of names) found.set(name, withProgress(found.get(name) ?? [], key, value));
   }
   return found;
+}
+
+/** By shard, the offset below which the topic's queue has finished all messages. */
+export function floorsOf(topic: Topic, progress: TopicState | undefined): (shard: number) => number {
+  const [floors, held] = [progress?.get(topic.name), holdOn(topic)?.from];
+  return (shard) => Math.max(floors?.[shard] ?? 0, held?.[shard] ?? 0);
 }
 
 function withProgress(floors: number[], key: string, value: Uint8Array | null): number[] {

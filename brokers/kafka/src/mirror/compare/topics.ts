@@ -28,6 +28,7 @@ export async function checkPatterns({ client, config, notCopied }: Source, view:
   await notCopied.round(view);
   const hasQueues = notCopied.list().some((what) => what.startsWith('AMQP'));
   const ofQueues = hasQueues ? patterns.map((pattern) => SEPARATE_QUEUE_PREFIX + pattern) : [];
+  const withMessages = hasQueues ? await notCopied.stateIn(view, SEPARATE_QUEUE_PREFIX, [...config.topics]) : undefined;
   const { topics } = await client.metadata([...new Set([...patterns, ...ofQueues].map(exampleOf))]);
   const denied = new Set(
     topics.flatMap(({ name, errorCode }) => (errorCode === ERRORS.TOPIC_AUTHORIZATION_FAILED ? name : [])),
@@ -38,9 +39,14 @@ export async function checkPatterns({ client, config, notCopied }: Source, view:
       const message = `the source may hide topics that match "${pattern}" from the mirror's user. Give that user Describe on all of them, or name the topics in the command`;
       return [{ check: 'topics', kind: 'unknown', message }];
     }
+    const remedy = `give the mirror's user Read and DescribeConfigs on ${SEPARATE_QUEUE_PREFIX}${pattern}`;
+    if (withMessages?.has(pattern)) {
+      const message = `the source hides an AMQP queue that matches "${pattern}" and has messages, which are not copied. Drain the queue, or ${remedy}`;
+      return [{ check: 'topics', kind: 'different', message }];
+    }
     if (denied.has(exampleOf(SEPARATE_QUEUE_PREFIX + pattern)) && !pattern.startsWith('amqp-')) {
-      const message = `the source may hide AMQP queues that match "${pattern}". To copy them, give the mirror's user Read and DescribeConfigs on ${SEPARATE_QUEUE_PREFIX}${pattern}`;
-      return [{ check: 'topics', kind: 'note', message }];
+      const message = `the source may hide AMQP queues that match "${pattern}"${withMessages ? '' : ', and the mirror could not tell whether messages are left in them'}. To copy them, ${remedy}`;
+      return [{ check: 'topics', kind: 'note', message, ...(!withMessages && { isUnchecked: true }) }];
     }
     return names.some((name) => selects([pattern], name))
       ? []

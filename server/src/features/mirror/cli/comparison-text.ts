@@ -23,11 +23,13 @@ export function dryRunText({ answer, findings, topics }: Comparison): string {
   return `${lines.join('')}${findings.map(lineOf).join('')}${result}. Nothing was promoted.\n`;
 }
 
-export function promotedText({ topics, givenUp = [], notCopied = [], isImportingSchemas }: PromotedJson): string {
+export function promotedText(promoted: PromotedJson): string {
+  const { topics, givenUp = [], unchecked = [], notCopied = [], isImportingSchemas } = promoted;
   return [
     ...topics.map(({ topic }) => `Promoted ${topic}. It accepts writes.\n`),
     givenUp.length > 0 ? 'Given up by force:\n' : '',
     ...givenUp.map((one) => `  ${one.topic === undefined ? '' : `${printable(one.topic)}: `}${lineOf(one)}`),
+    ...unchecked.map(({ topic, message }) => `Warning: ${printable(topic ? `${topic}: ${message}` : message)}\n`),
     notCopied.length > 0 ? `Not copied: ${printable(notCopied.join('; '))}\n` : '',
     isImportingSchemas
       ? 'Schemas still follow the source. To register new ones here: robust-server schema mode --set readwrite\n'
