@@ -12,7 +12,7 @@ import { HeldRules } from './topics/held-rules.ts';
 import { HELD_ORIGIN, type PolicyWithHolds, type TopicPolicy } from './topics/policy.ts';
 import { listOfTopics, refuseRiskyPolicy, withEngines } from './topics/policy-risks.ts';
 import { separateQueueWarnings } from './topics/separate-queue-warnings.ts';
-import { QUEUE_NAME_ANNOTATION, queueOfSeparateTopic } from './topics/separate-queues.ts';
+import { queueOfSeparateTopic, RULES_ACCEPTED_ANNOTATION } from './topics/separate-queues.ts';
 import { settingsOfPolicy } from './topics/settings.ts';
 import type { TopicRow, TopicTable } from './topics/table.ts';
 
@@ -40,7 +40,7 @@ export class StoragePolicy {
     this.apply(this.#table.policy);
     await this.heldRules?.save();
     for (const [name] of this.#heldPaths()) {
-      const annotations = { [QUEUE_NAME_ANNOTATION]: queueOfSeparateTopic(name) ?? null };
+      const annotations = { [RULES_ACCEPTED_ANNOTATION]: queueOfSeparateTopic(name) === undefined ? null : 'true' };
       await storage.alterTopic(name, { annotations }, { allowWeakerDurability: true });
     }
   }

@@ -8,6 +8,8 @@ export const SEPARATE_QUEUE_PREFIX = 'amqp-.';
  * name did not apply, so they must not put its records at risk until an operator accepts them.
  */
 export const QUEUE_NAME_ANNOTATION = 'robust.queue-name';
+/** Set on such a topic once an operator has accepted them. Unlike the queue's name, it changes no subject. */
+export const RULES_ACCEPTED_ANNOTATION = 'robust.queue-rules-accepted';
 
 export function queueOfSeparateTopic(name: string, { annotations }: TopicOverrides = {}): string | undefined {
   if (!name.startsWith(SEPARATE_QUEUE_PREFIX)) return undefined;

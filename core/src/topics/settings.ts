@@ -76,6 +76,7 @@ interface NamedInstance {
 
 export function resolveSettings(name: string, overrides: TopicOverrides, policy: TopicPolicy): ResolvedSettings {
   const rule = ruleOf(name, overrides, policy.rules);
+  const defaults = defaultsOf(name, overrides, policy);
   const withHolds: PolicyWithHolds = policy;
   const held = withHolds.held?.get(name);
   const origins: Record<string, string> = {};
@@ -93,7 +94,7 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
       values[path] = fromRule;
       origins[path] = `rule ${rule.match}`;
     } else {
-      values[path] = valueAt(policy.defaults, path);
+      values[path] = valueAt(defaults, path);
       origins[path] = 'default';
     }
   }
@@ -154,13 +155,23 @@ export function ruleOf(name: string, overrides: TopicOverrides, rules: readonly 
   // a topic of release 0.1.2 keeps the subjects that this rule gave it
   const hasQueueName = overrides.annotations?.[QUEUE_NAME_ANNOTATION] !== undefined;
   if (globMatches(ofQueue.match, name) && (ofQueue !== ofTopic || !hasQueueName)) return ofTopic;
-  // `%t` in a subject stands for the queue's name
-  const resolved = { ...ofQueue.overrides };
+  return { ...ofQueue, overrides: withQueueName(ofQueue.overrides, queue) };
+}
+
+/** The defaults as they apply to the topic. A separate topic of release 0.1.2 keeps the subjects that they gave it. */
+export function defaultsOf(name: string, { annotations }: TopicOverrides, { defaults }: TopicPolicy): TopicOverrides {
+  const queue = name.startsWith(SEPARATE_QUEUE_PREFIX) ? annotations?.[QUEUE_NAME_ANNOTATION] : undefined;
+  return queue ? withQueueName(defaults, queue) : defaults;
+}
+
+/** Replaces `%t` in each subject with the queue's name. */
+function withQueueName(settings: TopicOverrides, queue: string): TopicOverrides {
+  const resolved = { ...settings };
   for (const path of ['keySchema', 'valueSchema', 'table.schema']) {
     const subject = valueAt(resolved, path);
     if (typeof subject === 'string') setAt(resolved, path, subject.replaceAll('%t', queue));
   }
-  return { ...ofQueue, overrides: resolved };
+  return resolved;
 }
 
 /** `archive.within` if it applies, with the default of `keepLocal` that keeps the disks small. */

@@ -15,7 +15,7 @@ import { resolveMirror } from '../mirror/settings.ts';
 import type { MirrorRow, Promoted } from '../mirror/state.ts';
 import { isInternal } from './internal.ts';
 import type { PolicyWithHolds, TopicPolicy } from './policy.ts';
-import { QUEUE_NAME_ANNOTATION, queueOfSeparateTopic } from './separate-queues.ts';
+import { QUEUE_NAME_ANNOTATION, queueOfSeparateTopic, RULES_ACCEPTED_ANNOTATION } from './separate-queues.ts';
 import { globMatches, mergeOverrides, resolveSettings, valueAt } from './settings.ts';
 import { instancesOf } from './tiers.ts';
 
@@ -58,7 +58,8 @@ export interface KnownTopic extends FollowedRow<TopicRow> {
 export function topicOf(row: TopicRow, policy: PolicyWithHolds): Topic {
   const { name, overrides } = row;
   const topic = resolveRow(row, policy);
-  if (queueOfSeparateTopic(name) === undefined || overrides.annotations?.[QUEUE_NAME_ANNOTATION]) return topic;
+  const isChosen = overrides.annotations?.[QUEUE_NAME_ANNOTATION] ?? overrides.annotations?.[RULES_ACCEPTED_ANNOTATION];
+  if (queueOfSeparateTopic(name) === undefined || isChosen) return topic;
   // release 0.1.2 applied only the rules that match the topic's own name
   const before = resolveRow(row, { ...policy, rules: policy.rules.filter(({ match }) => globMatches(match, name)) });
   const held = [...(policy.protectedSettings?.(before, topic) ?? []), ...(policy.held?.get(name) ?? [])];

@@ -4,7 +4,7 @@
  */
 import { MAX_PRIORITY_ANNOTATION } from '@robustmq/broker-common/internal';
 import { lagFrom, type StorageAdapter, type Topic, type TopicOverrides, type TopicSettings } from '@robustmq/core';
-import { holdAnnotations, holdOn } from '@robustmq/core/internal';
+import { holdAnnotations, holdOn, QUEUE_NAME_ANNOTATION } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import { NEVER, type QueueRules, refusesWhenFull } from './rules.ts';
@@ -20,11 +20,11 @@ const STREAM_START_ANNOTATION = 'amqp.stream-start';
 const GUARDED_ANNOTATION = 'robust.guarded';
 const LARGE_MESSAGES_ANNOTATION = 'robust.large-messages';
 /** Set while the queue's retention replaces the topic's. The value holds the settings to restore. */
-const SUSPENDED_RETENTION_ANNOTATION = 'amqp.suspended-retention';
+const SUSPENSION_ANNOTATION = 'amqp.suspended-retention';
 /** Set on a claimed topic that outlives its queue. The value is {@link QueueSpec.broker}. */
 const BROKER_ANNOTATION = 'amqp.broker';
 /** What an archive keeps. The rest of a claim needs a running queue: without one, a guard would refuse all writes. */
-const ARCHIVED = [CREATED_FOR_ANNOTATION, SUSPENDED_RETENTION_ANNOTATION, LARGE_MESSAGES_ANNOTATION];
+const ARCHIVED = [CREATED_FOR_ANNOTATION, SUSPENSION_ANNOTATION, LARGE_MESSAGES_ANNOTATION, QUEUE_NAME_ANNOTATION];
 const LIMITS = ['ms', 'bytes'] as const;
 const UNLIMITED = { ms: -1, bytes: -1 } as const;
 
@@ -32,7 +32,7 @@ type Annotations = NonNullable<TopicOverrides['annotations']>;
 type Retention = NonNullable<TopicOverrides['retention']>;
 
 /**
- * The value of {@link SUSPENDED_RETENTION_ANNOTATION}. `own` holds the topic's overrides to restore; null means that it
+ * The value of {@link SUSPENSION_ANNOTATION}. `own` holds the topic's overrides to restore; null means that it
  * had none.
  */
 interface Suspension extends Readonly<TopicSettings['retention']> {
@@ -122,7 +122,7 @@ export async function claim(storage: StorageAdapter, topic: Topic, spec: QueueSp
   const annotations = {
     ...claimOf(spec, isNew, inheritsTopic || isCreatedFor(topic, spec.identity)),
     ...(inheritsTopic && { [CREATED_FOR_ANNOTATION]: spec.identity.id }),
-    [SUSPENDED_RETENTION_ANNOTATION]: suspended === undefined ? null : JSON.stringify(suspended),
+    [SUSPENSION_ANNOTATION]: suspended === undefined ? null : JSON.stringify(suspended),
   };
   await storage.alterTopic(topic.name, { retention, annotations });
 }
@@ -184,7 +184,7 @@ async function removeClaim(
     ...more,
     [GUARDED_ANNOTATION]: null,
     [MAX_PRIORITY_ANNOTATION]: null,
-    [SUSPENDED_RETENTION_ANNOTATION]: null,
+    [SUSPENSION_ANNOTATION]: null,
     [BROKER_ANNOTATION]: null,
     [LEAVES_QUEUE_ANNOTATION]: null,
   };
@@ -208,7 +208,7 @@ export async function moveHold(
 }
 
 /**
- * The retention that a new claim sets, and the value of {@link SUSPENDED_RETENTION_ANNOTATION} if the topic's own
+ * The retention that a new claim sets, and the value of {@link SUSPENSION_ANNOTATION} if the topic's own
  * retention is replaced.
  */
 async function retentionChange(
@@ -271,5 +271,5 @@ function retentionToRestore(topic: Topic, queueId: string, needed: TopicSettings
 }
 
 function suspensionOf(topic: Topic): Suspension | undefined {
-  return JSON.parse(topic.annotations?.[SUSPENDED_RETENTION_ANNOTATION] ?? 'null') ?? undefined;
+  return JSON.parse(topic.annotations?.[SUSPENSION_ANNOTATION] ?? 'null') ?? undefined;
 }
