@@ -72,6 +72,7 @@ export { TickBudget } from './net/tick-budget.ts';
 export { type Steps, TimeBudget } from './net/time-budget.ts';
 export { loadTlsFiles, type TlsFiles, type TlsWatch } from './net/tls-files.ts';
 export { deadLetterAuthorAnnotation, hasDeadLetterAuthor } from './queue/dead-letter-author.ts';
+export { holdsEarlyDeadLetters } from './queue/dead-letters.ts';
 export { firstRecords, mergeByAge, peekShards } from './queue/peek.ts';
 export { type QueueContents, QueueLookup } from './queue/queue-lookup.ts';
 export { largeQueuesOf, linkedOffsetsOf, queuesReading, retentionWarningsOf, unknownQueue } from './queue/queues.ts';

@@ -1,5 +1,5 @@
 import { Publisher, Queues } from '@robustmq/broker-common';
-import { isReservedTopic, retryUntil, TimeBudget } from '@robustmq/broker-common/internal';
+import { holdsEarlyDeadLetters, isReservedTopic, retryUntil, TimeBudget } from '@robustmq/broker-common/internal';
 import type { BrokerContext, QueueSource } from '@robustmq/core';
 import { openShare } from '@robustmq/core/internal';
 import type { QueueDeclaration } from '../model/port.ts';
@@ -103,7 +103,8 @@ class Store implements QueueStore {
   isForeignTopic(name: string): boolean {
     if (isReservedTopic(this.#shared.storage, name)) return true;
     const topic = this.#shared.storage.topic(name);
-    return topic !== undefined && topic.annotations?.[CREATED_FOR_ANNOTATION] === undefined;
+    if (topic === undefined || topic.annotations?.[CREATED_FOR_ANNOTATION] !== undefined) return false;
+    return !holdsEarlyDeadLetters(this.#shared.storage, topic);
   }
 
   leavesQueueName(name: string): boolean {

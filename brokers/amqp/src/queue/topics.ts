@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import type { DispatchedQueue } from '@robustmq/broker-common';
-import { intakeRefusal, MAX_SEPARATE_NAME_LENGTH } from '@robustmq/broker-common/internal';
+import { holdsEarlyDeadLetters, intakeRefusal, MAX_SEPARATE_NAME_LENGTH } from '@robustmq/broker-common/internal';
 import {
   isStorageError,
   messageWithHint,
@@ -80,7 +80,8 @@ export async function createTopic(shared: QueueServices, spec: QueueSpec): Promi
   const { identity, rules } = spec;
   const name = topicOfQueue(identity);
   const found = storage.topic(name) ?? (await makeTopic(storage, name, overridesOf(spec)));
-  const topic = await reuse(storage, found, rules);
+  const isEarly = found.annotations?.[CREATED_FOR_ANNOTATION] === undefined && holdsEarlyDeadLetters(storage, found);
+  const topic = await (isEarly ? adopt(storage, found, spec) : reuse(storage, found, rules));
   if (isCreatedFor(topic, identity)) return;
   const mirrored = mirrorRefusal(topic);
   if (mirrored !== undefined) throw new AmqpError('PRECONDITION_FAILED', messageWithHint(mirrored));
@@ -159,6 +160,14 @@ function overridesOf(spec: QueueSpec): TopicOverrides {
       ...claimOf(spec, true, true),
     },
   };
+}
+
+/** Makes the topic the queue's own, with the records that it has. It keeps its topic rule and its subjects. */
+function adopt(storage: StorageAdapter, topic: Topic, spec: QueueSpec): Promise<Topic> {
+  const wanted = overridesOf(spec);
+  const shards = Math.max(topic.shards, spec.rules.maxPriority + 1);
+  const kept = { [QUEUE_NAME_ANNOTATION]: topic.annotations?.[QUEUE_NAME_ANNOTATION] ?? null };
+  return storage.alterTopic(topic.name, { ...wanted, shards, annotations: { ...wanted.annotations, ...kept } });
 }
 
 async function makeTopic(storage: StorageAdapter, name: string, overrides: TopicOverrides): Promise<Topic> {

@@ -13,7 +13,7 @@ import {
   type StoredRecord,
   type Topic,
 } from '@robustmq/core';
-import { mirrorRefusal } from '@robustmq/core/internal';
+import { mirrorRefusal, QUEUE_NAME_ANNOTATION, queueOfSeparateTopic } from '@robustmq/core/internal';
 import { recordsAt } from '../log/records-at.ts';
 import { RecordReader } from '../log/records-in.ts';
 import { keyOf } from '../state/record-format.ts';
@@ -34,6 +34,7 @@ const MAX_REMEMBERED_SHARDS = 10_000;
 const CHUNK_BYTES = 512 * 1024;
 /** Minimum interval between warnings that dead letters cannot be written. */
 const WARN_EVERY_MS = 60_000;
+const EARLY_ANNOTATION = 'queue.created-for-dead-letters';
 
 export interface DeadLettersOptions {
   readonly ask: Ask;
@@ -234,12 +235,12 @@ export class DeadLetters {
   /** An operator or a broker configured this topic, so it is created even if clients may not auto-create topics. */
   async #ensureTopic(name: string): Promise<Topic> {
     const { storage } = this.#options;
-    const made =
-      storage.topic(name) ??
-      (await storage
-        .createTopic(name, { overrides: createdBy({ storage }, undefined, name) })
-        .catch(() => storage.ensureTopic(name)));
-    return requireWritable(made);
+    const found = storage.topic(name);
+    if (found !== undefined) return requireWritable(found);
+    const queue = queueOfSeparateTopic(name);
+    const own = queue ? { shards: 1, annotations: { [EARLY_ANNOTATION]: 'true', [QUEUE_NAME_ANNOTATION]: queue } } : {};
+    const overrides = createdBy({ storage }, undefined, name, own);
+    return requireWritable(await storage.createTopic(name, { overrides }).catch(() => storage.ensureTopic(name)));
   }
 
   /**
@@ -266,6 +267,15 @@ export class DeadLetters {
     for await (const [record] of this.#read(shard, [offset])) if (record?.timestamp === timestamp) return record;
     return undefined;
   }
+}
+
+/** Whether this is an AMQP queue's separate topic that a dead letter created, or that the configuration names. */
+export function holdsEarlyDeadLetters(storage: StorageAdapter, { name, annotations, mirror }: Topic): boolean {
+  if (queueOfSeparateTopic(name) === undefined || mirror !== undefined) return false;
+  // a topic's own setting does not count, because its author need not have the right to read the target
+  const namesIt = ({ settings, origins }: Topic): boolean =>
+    settings.deadLetterTopic === name && /^(rule |default$)/.test(origins.deadLetterTopic ?? '');
+  return annotations?.[EARLY_ANNOTATION] !== undefined || [...storage.topics()].some(namesIt);
 }
 
 function requireWritable(topic: Topic): Topic {
