@@ -4,12 +4,12 @@ import { supports } from '../cluster/features.ts';
 import type { Notice } from '../storage-options.ts';
 import { listOfTopics } from './policy-risks.ts';
 import { SEPARATE_QUEUE_PREFIX } from './separate-queues.ts';
-import { globMatches, ruleOf } from './settings.ts';
+import { defaultsOf, globMatches, ruleOf } from './settings.ts';
 import type { TopicTable } from './table.ts';
 
 /** Reports the settings that do not reach an AMQP queue because it is stored in a separate topic. */
 export function separateQueueWarnings(table: TopicTable, cluster: Cluster | undefined): Notice[] {
-  const { rules } = table.policy;
+  const { rules, defaults } = table.policy;
   const older = [...(cluster?.nodes() ?? [])].find(([, row]) => row.state === 'up' && !supports(row, 'queue-rules'));
   const bypassed = new Set<string>();
   const differing: string[] = [];
@@ -19,13 +19,15 @@ export function separateQueueWarnings(table: TopicTable, cluster: Cluster | unde
     if (target !== undefined && target !== name && table.get(SEPARATE_QUEUE_PREFIX + target)) bypassed.add(target);
     if (older === undefined || !name.startsWith(SEPARATE_QUEUE_PREFIX)) continue;
     const olderRule = rules.find(({ match }) => globMatches(match, name));
-    if (!isDeepStrictEqual(ruleOf(name, overrides, rules), olderRule)) differing.push(name);
+    const applied = [ruleOf(name, overrides, rules), defaultsOf(name, overrides, table.policy)];
+    if (!isDeepStrictEqual(applied, [olderRule, defaults])) differing.push(name);
   }
+  const rightsOn = (topic: string): string => (table.get(topic) ? 'read,write,create,alter-configs' : 'read,write');
   const warnings = [...bypassed].map(
     (queue): Notice => ({
       code: 'DEAD_LETTERS_BYPASS_QUEUE',
       where: 'topic rules',
-      detail: `the AMQP queue ${queue} does not get the dead letters that go to the topic ${queue}. If its consumers should read them, set deadLetterTopic: ${SEPARATE_QUEUE_PREFIX}${queue}`,
+      detail: `the AMQP queue ${queue} does not get the dead letters that go to the topic ${queue}. If its consumers should read them, set deadLetterTopic: ${SEPARATE_QUEUE_PREFIX}${queue}. Or give its users ${rightsOn(queue)} on the topic ${queue}, then drain, delete and declare the queue again`,
     }),
   );
   if (differing.length === 0) return warnings;

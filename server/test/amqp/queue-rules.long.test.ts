@@ -1,6 +1,8 @@
 /** Topic rules for a queue that is stored in a separate topic, `amqp-.NAME`. */
+import { subjectOf } from '@robustmq/broker-common';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
+import { claimAnnotations } from '../../../core/src/archive/archived-annotations.ts';
 import { nodeCodec } from '../../../core/src/cluster/rows.ts';
 import { run, withNodes } from '../engine-nodes.ts';
 import { inFolder, withNode } from '../node-fixture.ts';
@@ -18,6 +20,22 @@ async function appOn(node, vhost = '/') {
   await http(node, `PUT permissions/${encodeURIComponent(vhost)}/app`, { configure: '.*', write: '.*', read: '.*' });
   return channelOn(node, { user: 'app', vhost });
 }
+
+async function markAsOlder(meta) {
+  const row = nodeCodec.decode((await meta.get('node/2')).value, 'node/2');
+  const value = nodeCodec.encode({ ...row, features: row.features.filter((name) => name !== 'queue-rules') });
+  await meta.commit({ id: 'older', guards: [], puts: [{ key: 'node/2', value }] });
+}
+
+async function reject(app, text) {
+  await send(app, '', 'orders', text);
+  app.reject(await app.get('orders'), false);
+}
+
+const lettersIn = (node, topic) =>
+  expect.poll(async () => (await http(node, `GET v1/dead-letters/${topic}`)).json.letters, POLL_OPTIONS);
+const nextIn = (app, queue) =>
+  expect.poll(async () => String((await app.get(queue, { noAck: true })).content), POLL_OPTIONS);
 
 test("a rule for a queue's name chooses its engine, schema and dead-letter topic, in the default vhost only", () => {
   const long = 'q'.repeat(240);
@@ -89,6 +107,18 @@ test('a topic of release 0.1.2 keeps the dead-letter topic, archive and table of
   );
 });
 
+test('a topic of release 0.1.2 that keeps its archive also keeps archive.keepLocal', () => {
+  const topics = rules({ match: 'orders', maxDeliveries: 3 }, { match: '*', archive: { to: 'cold', keepLocal: '5m' } });
+  return inFolder((dir) =>
+    withNodes(undefined, async ({ start }) => {
+      const node = await start(1, `engines.cold=${JSON.stringify({ use: 'local-file', dir })}`, topics);
+      await node.storage.createTopic('amqp-.orders');
+      expect(node.storage.topic('amqp-.orders').settings.archive).toMatchObject({ to: 'cold', keepLocal: 300_000 });
+      expect(heldOf(node)).toEqual([expect.stringContaining('amqp-.orders (archive.to, archive.keepLocal)')]);
+    }),
+  );
+});
+
 test("%t is the queue's name in a rule that matches both names, except in a topic of release 0.1.2", () =>
   withNode({ sets: [AMQP, rules({ match: '*.events', valueSchema: '%t-value' })] }, async (node) => {
     await (await appOn(node)).assertQueue('shop.events');
@@ -96,6 +126,111 @@ test("%t is the queue's name in a rule that matches both names, except in a topi
     expect(node.storage.topic('amqp-.shop.events').settings.valueSchema).toBe('shop.events-value');
     expect(node.storage.topic('amqp-.old.events').settings.valueSchema).toBe('%t-value');
   }));
+
+test("%t in the defaults is the queue's name too, also after a restore", () => {
+  const topics = rules({ match: 'amqp-.pinned', valueSchema: '%t-value' });
+  return withNode({ sets: [AMQP, topics, 'defaults.valueSchema="%t-value"'] }, async (node) => {
+    const app = await appOn(node);
+    for (const queue of ['orders', 'pinned']) await app.assertQueue(queue);
+    const subject = (name) => subjectOf(node.storage.topic(name), 'value');
+    expect([subject('amqp-.orders'), subject('amqp-.pinned')]).toEqual(['orders-value', 'amqp-.pinned-value']);
+    // a publisher whose schema is under the other name is told so
+    await expect(send(app, '', 'orders', '{}')).rejects.toThrow();
+
+    const annotations = claimAnnotations(node.storage.topic('amqp-.orders'));
+    await (await appOn(node)).deleteQueue('orders');
+    await node.storage.createTopic('amqp-.orders', { overrides: { annotations } });
+    expect(subject('amqp-.orders')).toBe('orders-value');
+  });
+});
+
+test('a topic of release 0.1.2 keeps the subjects of the defaults, also when its held rule is accepted', () =>
+  withNodes(undefined, async ({ start }) => {
+    const node = await start(1, 'defaults.valueSchema="%t-value"', rules({ match: 'orders', engine: 'memory' }));
+    await node.storage.createTopic('amqp-.orders');
+    const topic = () => node.storage.topic('amqp-.orders');
+    expect([topic().settings.engine, subjectOf(topic(), 'value')]).toEqual(['local', 'amqp-.orders-value']);
+    await run(node, ACCEPT);
+    expect([topic().settings.engine, subjectOf(topic(), 'value')]).toEqual(['memory', 'amqp-.orders-value']);
+  }));
+
+describe('dead letters that reach a separate topic before its queue is declared', () => {
+  const sets = [AMQP, rules({ match: 'orders', deadLetterTopic: 'amqp-.failed' })];
+
+  test.each([{}, { maxPriority: 2 }])('are delivered by a queue with the options %o', (options) =>
+    withNode({ sets }, async (node) => {
+      const app = await appOn(node);
+      await app.assertQueue('orders');
+      await reject(app, 'early');
+      await lettersIn(node, 'amqp-.failed').toHaveLength(1);
+      await Promise.all([app, await app.plain()].map((channel) => channel.assertQueue('failed', options)));
+      await nextIn(app, 'failed').toBe('early');
+      await reject(app, 'late');
+      await nextIn(app, 'failed').toBe('late');
+      await app.deleteQueue('failed');
+      await expect.poll(() => node.storage.topic('amqp-.failed'), POLL_OPTIONS).toBeUndefined();
+    }),
+  );
+
+  test("are delivered if the setting was the topic's own, and get the rule for the queue's name", () =>
+    withNode({ sets: [AMQP, rules({ match: 'failed', engine: 'memory' })] }, async (node) => {
+      const app = await appOn(node);
+      await app.assertQueue('orders');
+      await run(node, 'topic alter amqp-.orders --dead-letter-topic amqp-.failed');
+      await reject(app, 'early');
+      await lettersIn(node, 'amqp-.failed').toHaveLength(1);
+      await app.deleteQueue('orders');
+      await app.assertQueue('failed');
+      await nextIn(app, 'failed').toBe('early');
+      expect([node.storage.topic('amqp-.failed').settings.engine, heldOf(node)]).toEqual(['memory', []]);
+    }));
+
+  test('are delivered if release 0.1.2 created the topic', () =>
+    withNode({ sets }, async (node) => {
+      const app = await appOn(node);
+      await node.storage.createTopic('amqp-.failed', { overrides: { shards: 3 } });
+      await app.assertQueue('orders');
+      await reject(app, 'early');
+      await lettersIn(node, 'amqp-.failed').toHaveLength(1);
+      await app.assertQueue('failed');
+      await nextIn(app, 'failed').toBe('early');
+    }));
+
+  test('do not open an existing topic that the configuration does not name', () =>
+    withNode({ sets: [AMQP] }, async (node) => {
+      const app = await appOn(node);
+      await node.storage.createTopic('amqp-.failed');
+      await app.assertQueue('orders');
+      await run(node, 'topic alter amqp-.orders --dead-letter-topic amqp-.failed');
+      await reject(app, 'early');
+      await lettersIn(node, 'amqp-.failed').toHaveLength(1);
+      await expect(app.assertQueue('failed')).rejects.toThrow('403');
+    }));
+});
+
+test.each([
+  ['before', 'read,write'],
+  ['after', 'read,write,create,alter-configs'],
+])('the rights that the warning names let a queue read its dead letters, %s the first one', (when, rights) =>
+  withNode({ sets: [AMQP, rules({ match: 'orders', deadLetterTopic: 'failed' })] }, async (node) => {
+    const app = await appOn(node);
+    for (const queue of ['orders', 'failed']) await app.assertQueue(queue);
+    if (when === 'after') {
+      await reject(app, 'early');
+      await lettersIn(node, 'failed').toHaveLength(1);
+      expect(await app.get('failed')).toBe(false);
+    }
+    const warnings = () => detailsOf(node, 'DEAD_LETTERS_BYPASS_QUEUE');
+    expect(warnings()).toEqual([expect.stringContaining(` ${rights} on the topic failed`)]);
+
+    await run(node, `acl add allow app ${rights} topic failed`);
+    await app.deleteQueue('failed');
+    await app.assertQueue('failed');
+    await reject(app, 'late');
+    await nextIn(app, 'failed').toBe('late');
+    await expect.poll(warnings, POLL_OPTIONS).toEqual([]);
+  }),
+);
 
 test('the status names a queue that its dead letters do not reach, and the setting that works', () =>
   withNodes(undefined, async ({ start, config }) => {
@@ -123,10 +258,21 @@ test('the status warns while a node of an older release would apply another rule
     for (const name of ['amqp-.orders', 'amqp-.jobs']) await node.storage.createTopic(name);
     const warnings = () => detailsOf(node, 'RULES_DIFFER');
     expect(warnings()).toEqual([]);
-    const row = nodeCodec.decode((await meta.get('node/2')).value, 'node/2');
-    const value = nodeCodec.encode({ ...row, features: row.features.filter((name) => name !== 'queue-rules') });
-    await meta.commit({ id: 'older', guards: [], puts: [{ key: 'node/2', value }] });
+    await markAsOlder(meta);
     await expect.poll(warnings, POLL_OPTIONS).toEqual([expect.stringContaining('these topics: amqp-.orders. Upgrade')]);
+  });
+});
+
+test('the status warns while a node of an older release would take another subject from the defaults', () => {
+  const meta = new MemoryMeta();
+  return withNodes(meta, async ({ start }) => {
+    const defaults = 'defaults.valueSchema="%t-value"';
+    const [node] = [await start(1, defaults), await start(2, defaults)];
+    await node.storage.createTopic('amqp-.old');
+    await node.storage.createTopic('amqp-.new', { overrides: { annotations: { 'robust.queue-name': 'new' } } });
+    await markAsOlder(meta);
+    const warnings = () => detailsOf(node, 'RULES_DIFFER');
+    await expect.poll(warnings, POLL_OPTIONS).toEqual([expect.stringContaining('these topics: amqp-.new. Upgrade')]);
   });
 });
 
