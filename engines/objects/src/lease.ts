@@ -2,7 +2,7 @@ import type { StorageError } from '@robustmq/core';
 import type { LeasedStore } from '@robustmq/core/internal';
 import { blobsIn } from './blobs.ts';
 import { LEASE_PREFIX, MARKER_OBJECT, type ObjectNames } from './keys.ts';
-import { storeErrorKindOf } from './store/advice.ts';
+import { storeErrorKindOf, unlessMissing } from './store/advice.ts';
 import type { RetryingParts } from './store/retried-requests.ts';
 import type { RetryingStore } from './store/retrying.ts';
 
@@ -25,6 +25,7 @@ export function leasedStore({ store, names, id, settings, random, lost }: Leased
   const retryTimeoutMs = Math.min(settings.patienceMs, MAX_RETRY_MS);
   const blobs = blobsIn(store, names.root, random, { retryTimeoutMs, mayBeRefused: true });
   const objectOf = (name: string): string => `${LEASE_PREFIX}${id}-${name}`;
+  const servesMarker = async (): Promise<boolean> => (await blobs.get(MARKER_OBJECT, MAX_BYTES)) !== undefined;
   return {
     id,
     ...(lost && { lost }),
@@ -34,13 +35,11 @@ export function leasedStore({ store, names, id, settings, random, lost }: Leased
     minAdvanceMs: HOUR_MS * Math.max(16 / getsPerHour, 10 / putsPerHour),
     put: (name, value) => blobs.put(objectOf(name), value),
     delete: (name) => blobs.delete(objectOf(name)),
-    get: (name) =>
-      blobs.get(objectOf(name), MAX_BYTES).catch(async (error: unknown) => {
-        const kind = storeErrorKindOf(error);
-        if (kind === 'frozen') return new Uint8Array(0);
-        // S3 denies access to a missing object if the user may not list the bucket
-        if (kind === 'denied' && (await blobs.get(MARKER_OBJECT, MAX_BYTES))) return undefined;
-        throw error;
-      }),
+    get: (name) => unlessMissing(blobs.get(objectOf(name), MAX_BYTES).catch(emptyIfFrozen), servesMarker),
   };
+}
+
+function emptyIfFrozen(error: unknown): Uint8Array {
+  if (storeErrorKindOf(error) !== 'frozen') throw error;
+  return new Uint8Array(0);
 }

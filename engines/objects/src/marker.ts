@@ -4,11 +4,11 @@
  * stored there decides.
  */
 import { createHash } from 'node:crypto';
-import { type Clock, isStorageError, type Random, type RetryingMeta, StorageError, sleep } from '@robustmq/core';
+import { type Clock, type Random, type RetryingMeta, StorageError, sleep } from '@robustmq/core';
 import type { ObjectBackend } from './backend.ts';
 import { LEASE_PREFIX, MARKER_OBJECT, markerAfter, type ObjectNames } from './keys.ts';
 import { MEDIUM_KEY, type MediumRow, mediumCodec, OBJECT_PREFIX, objectCodec, SEGMENT_PREFIX } from './meta/rows.ts';
-import { storeErrorKindOf } from './store/advice.ts';
+import { storeErrorKindOf, unlessMissing } from './store/advice.ts';
 import type { RetryingStore } from './store/retrying.ts';
 import type { RetryingOptions } from './store/retrying-options.ts';
 
@@ -48,10 +48,7 @@ export async function lastMarker(
   options: RetryingOptions = {},
 ): Promise<string> {
   const key = names.keyOf(markerAfter(uidOfMarker(mark)));
-  const found = await store.getTail(key, MARKER_BYTES, { ...options, mayBeRefused: true }).catch((error: unknown) => {
-    // S3 denies access to a missing object if the user may not list the bucket
-    if (!isStorageError(error, 'SEGMENT_LOST') && storeErrorKindOf(error) !== 'denied') throw error;
-  });
+  const found = await unlessMissing(store.getTail(key, MARKER_BYTES, { ...options, mayBeRefused: true }));
   const next = found ? Buffer.from(found.bytes).toString() : mark;
   return next !== mark && next.includes(' restored ') ? await lastMarker(store, names, next, options) : mark;
 }
@@ -207,15 +204,12 @@ export class Marker {
   }
 
   async #exists(object: string, options: RetryingOptions): Promise<boolean> {
-    const found = await this.#options.store.head(this.#options.names.keyOf(object), options).catch(async (error) => {
-      if (!(await this.#hidesMissing(error, options))) throw error;
-    });
-    return found !== undefined;
+    const head = this.#options.store.head(this.#options.names.keyOf(object), options);
+    return (await unlessMissing(head, () => this.#servesReads(options))) !== undefined;
   }
 
-  /** S3 denies access to a missing object if the user may not list the bucket. Then it still serves one that exists. */
-  async #hidesMissing(error: unknown, options: RetryingOptions): Promise<boolean> {
-    if (storeErrorKindOf(error) !== 'denied') return false;
+  /** Whether the store serves an object that exists. If so, it denies access only to missing ones. */
+  async #servesReads(options: RetryingOptions): Promise<boolean> {
     const { store, names } = this.#options;
     const once = { ...options, mayBeRefused: true };
     const isServed = async (): Promise<boolean> =>
@@ -248,11 +242,9 @@ export class Marker {
   async #readOrCreatePlace(row: MediumRow, options: RetryingOptions): Promise<string | undefined> {
     const { createPlace } = this.#options;
     try {
-      return await this.#read(row, options);
+      // the first marker may be treated as missing, because a marker with this name can only be ours
+      return await unlessMissing(this.#read(row, options), async () => !row.marked);
     } catch (error) {
-      // S3 also denies access to a missing object if the user may not list the bucket. Treating the marker as missing
-      // is safe, because a marker with this name can only be ours.
-      if (!row.marked && storeErrorKindOf(error) === 'denied') return undefined;
       if (createPlace === undefined || storeErrorKindOf(error) !== 'no-bucket') throw error;
       if (row.marked && (await this.#hasSegments())) throw error;
       await createPlace();
@@ -267,19 +259,18 @@ export class Marker {
   async #read(row: MediumRow, options: RetryingOptions): Promise<string | undefined> {
     const { store, names, clock } = this.#options;
     const key = names.keyOf(MARKER_OBJECT);
+    // a right that has only just returned must not make the marker look missing
+    const isHidden = async (): Promise<boolean> =>
+      row.marked && (await this.#servesReads(options)) && !(await this.#exists(MARKER_OBJECT, options));
     try {
-      const { bytes } = await store.getTail(key, MARKER_BYTES, options);
-      const first = Buffer.from(bytes).toString();
-      if (!row.marked && first === expectedMarker(row)) return first;
+      const found = await unlessMissing(store.getTail(key, MARKER_BYTES, options), isHidden);
+      const first = found && Buffer.from(found.bytes).toString();
+      if (first === undefined || (!row.marked && first === expectedMarker(row))) return first;
       const at = clock.monotonic();
       if (this.#followed?.first !== first || at - this.#followed.at >= FOLLOW_INTERVAL_MS)
         this.#followed = { first, last: await lastMarker(store, names, first, options), at };
       return this.#followed.last;
     } catch (error) {
-      if (isStorageError(error, 'SEGMENT_LOST')) return undefined;
-      // a right that has only just returned must not make the marker look missing
-      if (row.marked && (await this.#hidesMissing(error, options)) && !(await this.#exists(MARKER_OBJECT, options)))
-        return undefined;
       if (storeErrorKindOf(error) === 'frozen' && (await this.#isOwnFrozenMarker(key, row, options)))
         return expectedMarker(row);
       throw error;

@@ -1,4 +1,4 @@
-import { type StorageCode, StorageError } from '@robustmq/core';
+import { isStorageError, type StorageCode, StorageError } from '@robustmq/core';
 import type { Hints } from '../backend.ts';
 import { StoreError, type StoreErrorKind } from './port.ts';
 
@@ -137,6 +137,18 @@ export function asStorageError(
 /** Returns the kind of store error that caused `error`, if any. */
 export function storeErrorKindOf(error: unknown): StoreErrorKind | undefined {
   return error instanceof StorageError && error.cause instanceof StoreError ? error.cause.trouble : undefined;
+}
+
+/**
+ * Returns undefined if the object is missing. S3 denies access to a missing object if the user may not list the bucket,
+ * so a denial counts too, unless `isHidden` finds that it has another cause.
+ */
+export function unlessMissing<T>(read: Promise<T>, isHidden?: () => Promise<boolean>): Promise<T | undefined> {
+  return read.catch(async (error: unknown) => {
+    if (isStorageError(error, 'SEGMENT_LOST')) return undefined;
+    if (storeErrorKindOf(error) === 'denied' && (await isHidden?.()) !== false) return undefined;
+    throw error;
+  });
 }
 
 /** Whether the same request may succeed if it is retried shortly. */
