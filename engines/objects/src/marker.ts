@@ -58,11 +58,7 @@ export async function clusterOf(meta: RetryingMeta, random: Random): Promise<str
   for (;;) {
     const found = await meta.get(MEDIUM_KEY);
     if (found !== undefined) return mediumCodec.decode(found.value, found.key).cluster;
-    await meta.commit({
-      id: random.uuid(),
-      guards: [{ key: MEDIUM_KEY, revision: 0 }],
-      puts: [{ key: MEDIUM_KEY, value: mediumCodec.encode({ cluster: random.uuid(), marked: false }) }],
-    });
+    await saveRow({ meta, random }, { cluster: random.uuid(), marked: false }, 0);
   }
 }
 
@@ -84,6 +80,14 @@ export interface MarkerOptions {
 export type Verdict =
   | { readonly kind: 'owned' | 'replaced'; readonly error?: undefined }
   | { readonly kind: 'wrong-store' | 'restored'; readonly error: StorageError };
+
+/** What a check has found in the store. It stops looking once the verdict is certain. */
+interface Evidence extends Pick<MediumRow, 'foreign'> {
+  readonly mark: string | undefined;
+  readonly hasStamp?: boolean;
+  readonly hasSuccessor?: boolean;
+  readonly lacksSegments?: boolean;
+}
 
 export class Marker {
   readonly #options: MarkerOptions;
@@ -115,43 +119,40 @@ export class Marker {
    * @throws the errors of the store and of Meta, if it cannot tell
    */
   async check(options: RetryingOptions, isForSegment = false): Promise<Verdict> {
-    const { meta, clock, random } = this.#options;
     const { row, revision } = await this.#loadRow();
-    const save = (changes: Partial<MediumRow>): Promise<{ readonly ok: boolean }> => {
-      const value = mediumCodec.encode({ ...row, ...changes });
-      return meta.commit({
-        id: random.uuid(),
-        guards: [{ key: MEDIUM_KEY, revision }],
-        puts: [{ key: MEDIUM_KEY, value }],
-      });
-    };
-    let mark = await this.#readOrCreatePlace(row, options);
-    if (mark === undefined && row.marked)
-      mark = await sleep({ clock }, REREAD_AFTER_MS).then(() => this.#read(row, options));
-    // a missing marker does not give the store back to its previous owner
-    const found = mark ?? row.foreign;
-    const foreign = found !== expectedMarker(row) && found?.startsWith(row.cluster) ? found : undefined;
+    const evidence = await this.#gather(row, options, isForSegment);
+    const { mark, foreign } = evidence;
+    const save = (changes: Partial<MediumRow>) => saveRow(this.#options, { ...row, ...changes }, revision);
     if (foreign !== row.foreign) return await save({ foreign }).then(() => this.check(options, isForSegment));
-    if (foreign !== undefined) return { kind: 'restored', error: this.#restoredError(foreign) };
-    if (mark !== undefined && mark !== expectedMarker(row)) throw this.#differentDataError();
-    if (row.marked) {
-      if (mark !== undefined && (await this.#hasStamp(row, options, isForSegment))) return { kind: 'owned' };
-      if (mark === undefined && (await this.#hasSuccessor(row, options)))
-        return { kind: 'restored', error: this.#restoredError('') };
-      if ((await this.#hasSegments()) && !(await this.#hasObjects(options)))
-        return { kind: 'wrong-store', error: this.#wrongStoreError() };
-    }
+    const kind = verdictOf(row, evidence);
+    if (kind === 'different-data') throw this.#differentDataError();
+    if (kind === 'restored') return { kind, error: this.#restoredError(foreign) };
+    if (kind === 'wrong-store') return { kind, error: this.#wrongStoreError() };
+    if (kind === 'owned' && row.marked) return { kind };
     if (mark === undefined) {
       await this.#put(MARKER_OBJECT, expectedMarker(row), options);
       // the endpoint may not be an object store at all
       if ((await this.#read(row, options)) !== expectedMarker(row)) throw this.#differentDataError();
     }
-    const stamp = row.marked ? `${MARKER_OBJECT}-${random.uuid()}` : undefined;
+    const stamp = kind === 'replaced' ? `${MARKER_OBJECT}-${this.#options.random.uuid()}` : undefined;
     if (stamp !== undefined) await this.#put(stamp, stamp, options);
     const { ok } = await save({ marked: true, ...(stamp !== undefined && { stamp }) });
     if (!ok && isForSegment) return await this.check(options, isForSegment);
     if (ok) this.#stamp = stamp;
-    return { kind: row.marked ? 'replaced' : 'owned' };
+    return { kind };
+  }
+
+  async #gather(row: MediumRow, options: RetryingOptions, isForSegment: boolean): Promise<Evidence> {
+    let mark = await this.#readOrCreatePlace(row, options);
+    if (mark === undefined && row.marked)
+      mark = await sleep({ clock: this.#options.clock }, REREAD_AFTER_MS).then(() => this.#read(row, options));
+    // a missing marker does not give the store back to its previous owner
+    const found = mark ?? row.foreign ?? expectedMarker(row);
+    if (found !== expectedMarker(row)) return { mark, foreign: found.startsWith(row.cluster) ? found : undefined };
+    if (!row.marked || row.foreign !== undefined) return { mark };
+    if (mark !== undefined && (await this.#hasStamp(row, options, isForSegment))) return { mark, hasStamp: true };
+    if (mark === undefined && (await this.#hasSuccessor(row, options))) return { mark, hasSuccessor: true };
+    return { mark, lacksSegments: (await this.#hasSegments()) && !(await this.#hasObjects(options)) };
   }
 
   /** A restored cluster has a lease under its own marker's uid, which it renews after that marker has expired. */
@@ -310,7 +311,7 @@ export class Marker {
     );
   }
 
-  #restoredError(mark: string): StorageError {
+  #restoredError(mark = ''): StorageError {
     const [, , at] = mark.split(' ');
     return new StorageError(
       'INSTANCE_CHANGED',
@@ -320,6 +321,18 @@ export class Marker {
       },
     );
   }
+}
+
+function saveRow({ meta, random }: Pick<MarkerOptions, 'meta' | 'random'>, row: MediumRow, revision: number) {
+  const puts = [{ key: MEDIUM_KEY, value: mediumCodec.encode(row) }];
+  return meta.commit({ id: random.uuid(), guards: [{ key: MEDIUM_KEY, revision }], puts });
+}
+
+function verdictOf(row: MediumRow, found: Evidence): Verdict['kind'] | 'different-data' {
+  if (found.foreign !== undefined || found.hasSuccessor) return 'restored';
+  if (found.mark !== undefined && found.mark !== expectedMarker(row)) return 'different-data';
+  if (found.lacksSegments) return 'wrong-store';
+  return found.hasStamp || !row.marked ? 'owned' : 'replaced';
 }
 
 function expectedMarker({ cluster, mark }: MediumRow): string {
