@@ -142,6 +142,11 @@ export function isStorageError(value: unknown, ...codes: StorageCode[]): value i
   return hasBrand(value, STORAGE_ERROR_BRAND) && (codes.length === 0 || codes.includes((value as StorageError).code));
 }
 
+/** How a store refuses an overwrite if it is write-once, or limits the versions of a key. */
+export function isOverwriteRefusal(error: unknown): error is StorageError {
+  return isStorageError(error, 'STORE_DENIED', 'STORE_MISCONFIGURED');
+}
+
 /** One line for a log or a terminal: code, message, hint. */
 export function describeError(error: unknown): string {
   if (!(error instanceof RobustError)) return error instanceof Error ? (error.stack ?? error.message) : String(error);

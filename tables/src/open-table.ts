@@ -1,4 +1,5 @@
-import { deletionTime, isStorageError, StorageError, type Topic } from '@robustmq/core';
+import { deletionTime, StorageError, type Topic } from '@robustmq/core';
+import { isOverwriteRefusal } from '@robustmq/core/internal';
 import type { TableContext } from './context.ts';
 import { dayOf } from './days.ts';
 import { Draft } from './draft.ts';
@@ -145,7 +146,7 @@ export class OpenTable {
       await this.folder.put(VERSION_HINT, Buffer.from(`${version}`));
       this.hintRefusal = undefined;
     } catch (cause) {
-      if (!isStorageError(cause, 'STORE_DENIED', 'STORE_MISCONFIGURED')) throw cause;
+      if (!isOverwriteRefusal(cause)) throw cause;
       const message = `only the catalog has its new rows, because the store refuses to overwrite ${VERSION_HINT} (${cause.message})`;
       const hint = 'Read the table through the catalog, or move it to a store that allows overwrites';
       this.hintRefusal = new StorageError(cause.code, message, { hint, cause });

@@ -16,7 +16,7 @@ import {
   type ShelvedSegment,
   StorageError,
 } from '@robustmq/core';
-import { runningOwner } from '@robustmq/core/internal';
+import { isOverwriteRefusal, runningOwner } from '@robustmq/core/internal';
 import type { ObjectBackend } from './backend.ts';
 import { blobsIn } from './blobs.ts';
 import { clustersIn, findSingleCluster, LIST_PAGE_SIZE } from './clusters.ts';
@@ -306,7 +306,7 @@ class ObjectArchive implements ArchiveReader {
     const write = (object: string): Promise<void> =>
       this.#store.put(this.#names.keyOf(object), [Buffer.from(mark)], uidOfMarker(mark));
     await write(MARKER_OBJECT).catch(async (error: unknown) => {
-      if (!isStorageError(error, 'STORE_DENIED', 'STORE_MISCONFIGURED')) throw error;
+      if (!isOverwriteRefusal(error)) throw error;
       const current = await this.#marker();
       if (current !== mark) await write(markerAfter(uidOfMarker(current)));
     });

@@ -1,5 +1,6 @@
 /** The copy of the schema registry. It has one name, unless the store refuses to overwrite that. */
-import { isStorageError, type RowCodec, rowCodec } from '@robustmq/core';
+import { type RowCodec, rowCodec } from '@robustmq/core';
+import { isOverwriteRefusal } from '@robustmq/core/internal';
 import type { Environment } from './environment.ts';
 import { SCHEMAS_OBJECT, schemasObject } from './keys.ts';
 import type { ListedObject } from './store/port.ts';
@@ -17,7 +18,7 @@ export async function putSchemas({ names, store, meta, clock, random }: Environm
     await store.put(names.keyOf(SCHEMAS_OBJECT), [bytes], random.uuid(), { overwrites: true, mayBeRefused: true });
     if (row !== undefined) await meta.commit({ id: random.uuid(), deletes: [SCHEMAS_KEY] });
   } catch (error) {
-    if (!isStorageError(error, 'STORE_DENIED', 'STORE_MISCONFIGURED')) throw error;
+    if (!isOverwriteRefusal(error)) throw error;
     // a restored Meta lacks the row
     const number = Math.max((previous ?? 0) + 1, Math.floor(clock.wall()));
     await store.put(names.keyOf(schemasObject(number)), [bytes], random.uuid());
