@@ -1,4 +1,5 @@
 /** Lists the snapshots in a store, across all clusters that use it. */
+import { describeClusters } from '../archive/describe-clusters.ts';
 import { collect } from '../async/collect.ts';
 import type { BlobStore } from '../engine.ts';
 import { isStorageError, RobustError, StorageError } from '../errors.ts';
@@ -15,8 +16,6 @@ export interface ListedSnapshot {
 type Selection = (names: string[]) => string[];
 
 const CLUSTER_ID_PATTERN = /^[0-9a-f-]{36}$/;
-const MAX_DESCRIBED = 20;
-const MAX_NAMED_TOPICS = 5;
 
 /** The folder of one cluster, or those of all clusters. */
 export async function foldersIn(store: BlobStore, cluster?: string): Promise<SnapshotFolder[]> {
@@ -110,22 +109,17 @@ export async function describingClusters<T>(folders: readonly SnapshotFolder[], 
     return choose();
   } catch (error) {
     if (!isStorageError(error, 'INVALID_ARGUMENT')) throw error;
-    const found = await Promise.all(folders.slice(0, MAX_DESCRIBED).map(describeCluster));
-    const texts = found.sort((a, b) => b.at - a.at).map(({ text }) => text);
-    const all = [...texts, ...folders.slice(MAX_DESCRIBED).map(({ cluster }) => cluster)];
+    const texts = await describeClusters(folders, lastWrite);
+    const all = [...texts, ...folders.slice(texts.length).map(({ cluster }) => cluster)];
     throw new StorageError('INVALID_ARGUMENT', error.message, { hint: `Name one with --cluster: ${all.join(', ')}` });
   }
 }
 
-async function describeCluster(folder: SnapshotFolder): Promise<{ at: number; text: string }> {
+async function lastWrite(folder: SnapshotFolder) {
   const manifest = await lastSnapshot(folder).catch(() => undefined);
-  if (manifest === undefined) return { at: 0, text: `${folder.cluster} (no readable snapshot)` };
-  const { takenAt: at, origin } = manifest;
-  const names = (await topicNames(folder, manifest)) ?? ['could not tell'];
-  const more = names.length > MAX_NAMED_TOPICS ? ` and ${names.length - MAX_NAMED_TOPICS} more` : '';
-  const topics = `topics: ${names.slice(0, MAX_NAMED_TOPICS).join(', ') || 'none'}${more}`;
-  const kind = origin?.isDrill ? 'a drill; ' : '';
-  return { at, text: `${folder.cluster} (${kind}last snapshot at ${new Date(at).toISOString()}; ${topics})` };
+  if (manifest === undefined) return { at: 0, text: 'no readable snapshot' };
+  const topics = (await topicNames(folder, manifest)) ?? ['could not tell'];
+  return { at: manifest.takenAt, text: `${manifest.origin?.isDrill ? 'a drill; ' : ''}last snapshot`, topics };
 }
 
 /** True if the snapshot itself is at fault, rather than access to the store. */

@@ -1,5 +1,6 @@
 /** Finds the clusters that have a folder in a store. */
 import { type ArchiveReader, RobustError, readManifest, StorageError } from '@robustmq/core';
+import { describeClusters } from '@robustmq/core/internal';
 import type { ObjectBackend } from './backend.ts';
 import type { RetryingStore } from './store/retrying.ts';
 
@@ -7,8 +8,6 @@ export const LIST_PAGE_SIZE = 1000;
 /** Maximum number of listing pages searched for clusters. A shared store may contain many unrelated names. */
 const MAX_CLUSTER_SEARCH_PAGES = 50;
 const CLUSTER_ID_PATTERN = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
-const MAX_DESCRIBED = 20;
-const MAX_NAMED_TOPICS = 5;
 
 export async function findSingleCluster(
   store: RetryingStore,
@@ -28,19 +27,13 @@ export async function findSingleCluster(
         hint: `Name the cluster with --cluster${only === undefined ? '' : `, such as ${clusters.slice(0, 10).join(', ')}`}`,
       },
     );
-  throw new StorageError(
-    'INVALID_ARGUMENT',
-    only === undefined
-      ? `The ${place.noun} holds no cluster under this prefix`
-      : `The ${place.noun} holds ${clusters.length} clusters`,
-    {
-      where: `${store.where}/${prefix}`,
-      hint:
-        only === undefined
-          ? `Correct ${place.settings}`
-          : `Name one with --cluster: ${await describeClusters(clusters.slice(0, MAX_DESCRIBED).map(open))}`,
-    },
-  );
+  const candidates = clusters.map((cluster) => ({ cluster }));
+  const described = await describeClusters(candidates, ({ cluster }) => lastWrite(open(cluster)));
+  const held = only === undefined ? 'no cluster under this prefix' : `${clusters.length} clusters`;
+  throw new StorageError('INVALID_ARGUMENT', `The ${place.noun} holds ${held}`, {
+    where: `${store.where}/${prefix}`,
+    hint: only === undefined ? `Correct ${place.settings}` : `Name one with --cluster: ${described.join(', ')}`,
+  });
 }
 
 /** Lists the clusters in a store. `isWhole` is true if the list is complete. */
@@ -76,24 +69,12 @@ function keyAfterFolder(folder: string): string {
   return `${folder.slice(0, -1)}0`;
 }
 
-async function describeClusters(readers: readonly ArchiveReader[]): Promise<string> {
-  const found = await Promise.all(
-    readers.map(async (reader) => {
-      try {
-        const { writtenAt, additions, topics } = await readManifest(reader);
-        const at = additions?.writtenAt ?? writtenAt;
-        const names = topics.slice(0, MAX_NAMED_TOPICS).map(({ name }) => name);
-        const more = topics.length > names.length ? ` and ${topics.length - names.length} more` : '';
-        const text = `last manifest at ${new Date(at).toISOString()}; topics: ${names.join(', ') || 'none'}${more}`;
-        return { reader, at, text };
-      } catch (error) {
-        if (!(error instanceof RobustError)) throw error;
-        return { reader, at: 0, text: error.code === 'ARCHIVE_EMPTY' ? 'no manifest' : error.message };
-      }
-    }),
-  );
-  return found
-    .sort((a, b) => b.at - a.at)
-    .map(({ reader, text }) => `${reader.cluster} (${text})`)
-    .join(', ');
+async function lastWrite(reader: ArchiveReader) {
+  try {
+    const { writtenAt, additions, topics } = await readManifest(reader);
+    return { at: additions?.writtenAt ?? writtenAt, text: 'last manifest', topics: topics.map(({ name }) => name) };
+  } catch (error) {
+    if (!(error instanceof RobustError)) throw error;
+    return { at: 0, text: error.code === 'ARCHIVE_EMPTY' ? 'no manifest' : error.message };
+  }
 }
