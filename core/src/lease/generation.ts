@@ -33,6 +33,8 @@ export interface StoredGenerations {
   readonly plain: Generation | undefined;
   readonly numbered: Generation | undefined;
   readonly nextSlot: number;
+  /** {@link Generation.cleared} of the newest one. If that is unknown, no older slot is removed. */
+  readonly cleared: number;
   /** Whether the newest one is damaged or offline. */
   readonly isUnreadable: boolean;
 }

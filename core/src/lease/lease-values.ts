@@ -44,10 +44,12 @@ export class LeaseValues {
     const newest = await findNewest((slot) => this.#get(`generation-${slot}`), from, isThorough);
     this.#slot = newest?.slot ?? this.#slot;
     const numbered = parseGeneration(newest?.text);
+    const nextSlot = newest === undefined ? Math.max(from, 1) : newest.slot + 1;
     return {
       plain,
       numbered,
-      nextSlot: newest === undefined ? Math.max(from, 1) : newest.slot + 1,
+      nextSlot,
+      cleared: numbered?.cleared ?? nextSlot - 1,
       isUnreadable: newest === undefined ? plainText !== undefined && plain === undefined : numbered === undefined,
     };
   }
@@ -58,9 +60,8 @@ export class LeaseValues {
   }
 
   /** Never rejects. @returns the `cleared` of the next generation */
-  removeGenerations({ numbered, nextSlot }: StoredGenerations): Promise<number> {
-    const remove = (slot: number): Promise<unknown> => this.#store.delete(`generation-${slot}`);
-    return removeOld(remove, numbered?.cleared ?? nextSlot - 1, nextSlot - 1);
+  removeGenerations({ cleared, nextSlot }: StoredGenerations): Promise<number> {
+    return removeOld((slot) => this.#store.delete(`generation-${slot}`), cleared, nextSlot - 1);
   }
 
   async hasClaim(number: number): Promise<boolean> {

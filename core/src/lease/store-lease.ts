@@ -283,38 +283,31 @@ export class StoreLease {
     const isDue = (): boolean =>
       (this.#hasChanges || this.#plainAttempts > 0) &&
       this.#options.clock.monotonic() - (this.#advancedAt ?? -Infinity) >= (this.#store.minAdvanceMs ?? 0);
-    if (!isDue() && !this.#hasWaiters && !(await this.#readClaims()).needsAnswer) return;
-    const stored = await this.#check();
+    const stored = await this.#check(!isDue() && !this.#hasWaiters);
+    if (stored === undefined) return;
     if (isDue()) await this.#advance(stored, 'running', { cleared: await this.#values.removeGenerations(stored) });
     else if (this.#hasWaiters) await this.#change(withWaitingAdmitted);
   }
 
-  async #readClaims(): Promise<{ plain: string | undefined; claim: number | undefined; needsAnswer: boolean }> {
-    const number = this.#row.numbered?.claim ?? 0;
-    const [plain, isClaimed] = await Promise.all([this.#values.plainClaim(), this.#values.hasClaim(number)]);
-    // a node that has ended a claim in Meta may have died before the store named the next one
-    const needsAnswer = isClaimed || plain !== this.#answeredClaim || this.#namedClaim < number;
-    return { plain, claim: isClaimed ? number : undefined, needsAnswer };
-  }
-
-  async #check(): Promise<StoredGenerations> {
+  /** @param isIdle ends the check early, without a result, unless a claim needs an answer */
+  async #check(isIdle = false): Promise<StoredGenerations | undefined> {
     const succeeded = this.#checked.begin();
-    let { plain, claim } = await this.#readClaims();
-    let stored = await this.#ownGenerations([], claim !== undefined);
+    const number = this.#row.numbered?.claim ?? 0;
+    let [plain, isClaimed] = await Promise.all([this.#values.plainClaim(), this.#values.hasClaim(number)]);
+    // a node that has ended a claim in Meta may have died before the store named the next one
+    if (isIdle && !isClaimed && plain === this.#answeredClaim && this.#namedClaim >= number) return undefined;
+    const claim = isClaimed ? number : undefined;
+    let stored = await this.#ownGenerations([], isClaimed);
     this.#throwIfEnded();
     const isPlainClaimed = plain !== this.#answeredClaim;
     // a lifecycle rule has taken it offline, and will do so with each generation that is not renewed
     if (isPlainClaimed && plain === '') plain = (await this.#renewPlainClaim(this.#options.random.uuid())) ?? '';
     if (isPlainClaimed) this.#plainAttempts = PLAIN_ATTEMPTS;
-    if (
-      isPlainClaimed ||
-      claim !== undefined ||
-      (stored.numbered?.claim ?? Infinity) < (this.#row.numbered?.claim ?? 0)
-    ) {
+    if (isPlainClaimed || isClaimed || (stored.numbered?.claim ?? Infinity) < (this.#row.numbered?.claim ?? 0)) {
       await this.#advance(stored, 'running', { claim });
       // the claimant may have taken the store while this process was paused
       stored = await this.#ownGenerations([], true);
-      if (claim !== undefined) await this.#values.removeClaim(claim);
+      if (isClaimed) await this.#values.removeClaim(number);
     }
     if (plain === undefined && isPlainClaimed) this.#host.noticed('emptied');
     this.#answeredClaim = plain;
@@ -338,7 +331,7 @@ export class StoreLease {
 
   async #advance(stored: StoredGenerations, state: Holder['state'], options: AdvanceOptions = {}): Promise<void> {
     const { node, place, clock, random } = this.#options;
-    const { edit = (row) => row, claim, cleared = stored.numbered?.cleared ?? stored.nextSlot - 1 } = options;
+    const { edit = (row) => row, claim, cleared = stored.cleared } = options;
     const [token, at] = [random.uuid(), Math.floor(clock.wall())];
     this.#hasChanges = false;
     try {
