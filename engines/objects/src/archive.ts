@@ -19,7 +19,7 @@ import {
 import { isOverwriteRefusal, runningOwner } from '@robustmq/core/internal';
 import type { ObjectBackend } from './backend.ts';
 import { blobsIn } from './blobs.ts';
-import { clustersIn, findSingleCluster, LIST_PAGE_SIZE } from './clusters.ts';
+import { clustersIn, findSingleCluster } from './clusters.ts';
 import { openImage } from './image/image-reader.ts';
 import { IndexCache } from './image/index-cache.ts';
 import { MANIFEST_PREFIX, MARKER_OBJECT, manifestObject, markerAfter, ObjectNames, SCHEMAS_OBJECT } from './keys.ts';
@@ -45,6 +45,7 @@ import { PieceCache } from './read/piece-cache.ts';
 import { newestSchemasKey } from './schemas-object.ts';
 import type { ObjectSettings } from './settings.ts';
 import { storeErrorKindOf } from './store/advice.ts';
+import { listPages } from './store/list-pages.ts';
 import type { ListedObject, ObjectInfo } from './store/port.ts';
 import type { RetryingStore } from './store/retrying.ts';
 
@@ -366,13 +367,8 @@ class ObjectArchive implements ArchiveReader {
     return this.#store.head(this.#names.keyOf(manifestObject(number)));
   }
 
-  async *#list(prefix: string, from?: string): AsyncGenerator<ListedObject> {
-    for (let after = from, more = true; more; ) {
-      const page = await this.#store.list({ prefix, limit: LIST_PAGE_SIZE, ...(after === undefined ? {} : { after }) });
-      yield* page.objects;
-      after = page.objects.at(-1)?.key;
-      more = page.more && after !== undefined;
-    }
+  async *#list(prefix: string, after?: string): AsyncGenerator<ListedObject> {
+    for await (const page of listPages(this.#store, { prefix, ...(after && { after }) })) yield* page.objects;
   }
 }
 

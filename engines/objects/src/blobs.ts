@@ -6,11 +6,10 @@ import { type ArchiveContext, type BlobStore, isStorageError, type Random } from
 import type { ObjectBackend } from './backend.ts';
 import { operatorStore } from './operator-store.ts';
 import type { ObjectSettings } from './settings.ts';
+import { listPages } from './store/list-pages.ts';
 import { isFileStore } from './store/port.ts';
 import type { RetryingStore } from './store/retrying.ts';
 import type { RetryingOptions } from './store/retrying-options.ts';
-
-const LIST_PAGE_SIZE = 1000;
 
 export function openObjectBlobs(ctx: ArchiveContext<ObjectSettings>, backend: ObjectBackend): BlobStore {
   return openBlobs(ctx, backend, { lasting: false });
@@ -55,20 +54,10 @@ export function blobsIn(
     async list(folder) {
       const prefix = root + folder;
       const names = new Set<string>();
-      for (let after: string | undefined; ; ) {
-        const page = await store.list({
-          prefix,
-          delimiter: '/',
-          limit: LIST_PAGE_SIZE,
-          ...options,
-          ...(after && { after }),
-        });
-        const keys = [...page.objects.map(({ key }) => key), ...page.prefixes].sort();
-        for (const key of keys) names.add(key.slice(prefix.length).replace(/\/$/, ''));
-        // continue after the whole last folder: stores return the folder again if the listing starts at its name
-        after = keys.at(-1)?.replace(/\/$/, '0');
-        if (!page.more || after === undefined) return [...names];
-      }
+      for await (const page of listPages(store, { ...options, prefix, delimiter: '/' }))
+        for (const key of [...page.objects.map(({ key }) => key), ...page.prefixes].sort())
+          names.add(key.slice(prefix.length).replace(/\/$/, ''));
+      return [...names];
     },
     delete: (name) => store.delete(root + name, options),
   };

@@ -2,9 +2,9 @@
 import { type ArchiveReader, RobustError, readManifest, StorageError } from '@robustmq/core';
 import { describeClusters } from '@robustmq/core/internal';
 import type { ObjectBackend } from './backend.ts';
+import { LIST_PAGE_SIZE, listPages } from './store/list-pages.ts';
 import type { RetryingStore } from './store/retrying.ts';
 
-export const LIST_PAGE_SIZE = 1000;
 /** Maximum number of listing pages searched for clusters. A shared store may contain many unrelated names. */
 const MAX_CLUSTER_SEARCH_PAGES = 50;
 const CLUSTER_ID_PATTERN = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
@@ -42,31 +42,14 @@ export async function clustersIn(
   prefix: string,
 ): Promise<{ readonly clusters: readonly string[]; readonly isWhole: boolean }> {
   const clusters: string[] = [];
-  let after: string | undefined;
-  for (let pages = 0; pages < MAX_CLUSTER_SEARCH_PAGES; pages++) {
-    const page = await store.list({
-      prefix,
-      delimiter: '/',
-      limit: LIST_PAGE_SIZE,
-      ...(after === undefined ? {} : { after }),
-    });
+  let pages = 0;
+  for await (const page of listPages(store, { prefix, delimiter: '/' })) {
     clusters.push(
       ...page.prefixes.map((found) => found.slice(prefix.length, -1)).filter((name) => CLUSTER_ID_PATTERN.test(name)),
     );
-    // continue after the whole last folder: stores return the folder again if the listing starts at its name
-    const last = [...page.prefixes.slice(-1).map(keyAfterFolder), ...page.objects.slice(-1).map(({ key }) => key)];
-    after = last.toSorted((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b))).at(-1);
-    if (!page.more || after === undefined) return { clusters, isWhole: true };
+    if (page.more && ++pages === MAX_CLUSTER_SEARCH_PAGES) return { clusters, isWhole: false };
   }
-  return { clusters, isWhole: false };
-}
-
-/**
- * Returns a key that sorts after everything in `folder` (`0` follows `/` in ASCII). A listing that starts after this
- * key misses only the key itself, which could only name an object, never a cluster.
- */
-function keyAfterFolder(folder: string): string {
-  return `${folder.slice(0, -1)}0`;
+  return { clusters, isWhole: true };
 }
 
 async function lastWrite(reader: ArchiveReader) {
