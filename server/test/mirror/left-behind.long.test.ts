@@ -176,8 +176,55 @@ test('release 0.1.1 is promoted with the permissions that it documents, unless t
     /^[^;]*MQTT sessions[^;]*could not tell[^;]*Read on __sessions[^;]*$/,
   );
   await primary.run('acl add deny mirror describe topic __sessions');
-  expect(await standby.run(PROMOTE)).toMatch(/Not copied: .*any MQTT sessions/);
+  const warning = /release 0\.1\.1 does not tell whether it has MQTT sessions.*could not tell.*Read on __sessions/;
+  expect(await standby.run(`${PROMOTE} --dry-run`)).toMatch(warning);
+  const output = await standby.run(PROMOTE);
+  expect(output).toMatch(/Not copied: .*any MQTT sessions/);
+  expect(output).toMatch(warning);
 }, 120_000);
+
+test('release 0.1.2 is refused for state that it has used, until a permission shows that none is left', async () => {
+  const primary = await startSite();
+  await primary.run('pub orders one');
+  for (const payload of ['on', '']) await retain(primary, 'orders', payload);
+  withoutStateAnswers();
+  const standby = await standbyOf(primary, 'describe cluster');
+  await expect(standby.run(PROMOTE)).rejects.toThrow(
+    /has used MQTT retained messages, but does not tell whether any are left.*could not tell.*Read on __retained/,
+  );
+  await primary.run('acl add allow mirror read topic __retained');
+  expect(await standby.run(PROMOTE)).toBe('Promoted orders. It accepts writes.\n');
+}, 120_000);
+
+test.each([
+  ['planned', PROMOTE],
+  ['forced', `${PROMOTE} --force`],
+])(
+  'a %s promotion names the command that lets an application declare an inferred queue',
+  async (kind, promote) => {
+    const primary = await startSite([AMQP]);
+    const before = await channelOn(primary.node);
+    await before.assertQueue('orders');
+    if (kind === 'forced') await send(before, '', 'orders', 'old');
+    const standby = await standbyOf(primary, ...STATE);
+    await expect.poll(() => standby.run('mirror verify orders'), { timeout: 20_000 }).toContain('orders: equal');
+    if (kind === 'forced') await primary.node.stop();
+    const output = await standby.run(promote);
+    await addApplication(standby);
+    const refused = await channelOn(standby.node, { user: 'app' });
+    await expect(refused.assertQueue('orders')).rejects.toThrow('ACCESS_REFUSED');
+
+    const [, repair] = output.match(/^Warning: orders: .*run: robust-server (.*)$/m) ?? [];
+    expect(repair).toBeDefined();
+    await standby.run(repair.replace('USER', 'app'));
+    const after = await channelOn(standby.node, { user: 'app' });
+    await after.assertQueue('orders');
+    await send(after, '', 'orders', 'new');
+    expect(await drainQueue(after, 'orders')).toEqual(kind === 'forced' ? ['old', 'new'] : ['new']);
+    await after.assertQueue('orders');
+  },
+  120_000,
+);
 
 describe('a queue in a separate topic', () => {
   async function withWaitingMessage(...queues) {

@@ -17,10 +17,7 @@ import type { ShownConfig } from './topic-configs.ts';
 
 const READ_TIMEOUT_MS = 10_000;
 
-/**
- * Tells a mirror which of its topics have state in an internal topic, which its user may not read. For
- * {@link SEPARATE_QUEUE_PREFIX}, it tells which of the mirror's patterns select a hidden queue that has messages.
- */
+/** Tells a mirror which of its names have state that its user may not read: in an internal topic, or hidden queues. */
 export async function topicStateConfigs(
   place: string,
   names: readonly string[],
@@ -39,7 +36,7 @@ export async function topicStateConfigs(
   }
 }
 
-/** Only the queues whose own names the user may read count, and the answer names none of them. */
+/** The patterns that select a hidden queue with messages. Only queues whose own names the user may read count. */
 async function patternsOfHiddenMessages(patterns: readonly string[], context: RequestContext): Promise<ShownConfig[]> {
   const { storage } = context.services;
   const hidden = [...storage.topics()].filter(({ name, annotations = {} }) => {

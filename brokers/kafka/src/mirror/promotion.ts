@@ -96,7 +96,7 @@ export class Promotion {
     void this.#loop.stop();
   }
 
-  /** @returns what a forced promotion has given up, and the checks that the source could not answer */
+  /** @returns what a forced promotion has given up, and the notes of the checks */
   async #run(options: PromoteOptions, resumedId?: string): Promise<Finding[]> {
     const { mirrors, random, logger, signal } = this.#context;
     const { force = false } = options;
@@ -107,7 +107,7 @@ export class Promotion {
     };
     const compared = await this.#comparer.compare(options, force ? 'force' : 'promote');
     const before = problemsIn(compared);
-    const unchecked = compared.flatMap(({ findings }) => findings.filter(({ isUnchecked }) => isUnchecked));
+    const notes = compared.flatMap(({ findings }) => findings.filter((one) => !isProblem(one)));
     const wanted = compared.flatMap(({ mirrors }) => mirrors);
     const topics = (): Topic[] => {
       signal.throwIfAborted();
@@ -133,7 +133,7 @@ export class Promotion {
     }
     const givenUp = [...before, ...after];
     if (givenUp.length > 0) logger.warn({ givenUp: reasonsOf(givenUp) }, 'a promotion was forced');
-    return [...givenUp, ...unchecked];
+    return [...givenUp, ...notes];
   }
 
   /** Leaves a promotion to its command for one round. */

@@ -47,10 +47,8 @@ export class NodeMirror {
     const kinds = this.topics
       .localStatus()
       .sources.flatMap(({ name, notCopied }) => (names.has(name) ? notCopied : []));
-    // release 0.1.1 is promoted even if its state could not be checked
-    const mayBeUnchecked = options.topics === undefined && kinds.includes('any MQTT sessions');
-    if (options.force !== true && !mayBeUnchecked) return { ...promoted, isImportingSchemas };
-    return { ...promoted, isImportingSchemas, notCopied: [...new Set(kinds)] };
+    const mayHaveLeftState = options.force === true || promoted.unchecked.some(({ check }) => check === 'state');
+    return { ...promoted, isImportingSchemas, ...(mayHaveLeftState && { notCopied: [...new Set(kinds)] }) };
   }
 
   async close(): Promise<void> {

@@ -12,7 +12,7 @@ import { ASSUMED_QUEUE_ID } from '../source-details.ts';
 import { listOffsets, type SourceView } from '../source-view.ts';
 import { entriesIn } from './log-cursor.ts';
 import { logOf, sourceLogOf } from './partition.ts';
-import { findTopicState, floorsOf, QUEUES, type StateSearch, type TopicState } from './topic-state.ts';
+import { findTopicState, floorsOf, QUEUES, type StateSearch } from './topic-state.ts';
 
 const SAMPLED_RECORDS = 16;
 
@@ -24,20 +24,20 @@ interface Options extends Pick<MirrorContext, 'clock' | 'signal' | 'storage'> {
 /** Never rejects. */
 export async function dataLeftBehind(options: Options, topics: readonly Topic[]): Promise<Finding[]> {
   const [check, advice] = ['state', 'name the topics instead of the source'] as const;
-  const used = options.source.notCopied.list().map((what) => what.replace(/^any /, ''));
-  const findings = UNCOPIED_DATA.filter(({ what }) => used.includes(what)).map(({ what, topic: internalTopic }) =>
-    stateOn(options, internalTopic, topics).then(
-      (found) =>
-        [...found.keys()].map((topic): Finding => {
-          const message = `the source has ${what} that may need it, which are not copied. If you no longer need them, ${advice}`;
-          return { check, kind: 'unknown', topic, message };
-        }),
-      (error: unknown): Finding[] => {
-        const message = `the source does not tell whether it has ${what} on these topics, and the mirror could not tell either: ${errorMessage(error)}. Give the mirror's user Read on ${internalTopic}, or ${advice}`;
-        return [{ check, kind: 'unknown', message }];
-      },
-    ),
-  );
+  const listed = options.source.notCopied.list();
+  const used = UNCOPIED_DATA.filter(({ what }) => listed.includes(what) || listed.includes(`any ${what}`));
+  const findings = used.map(async ({ what, topic: internalTopic }): Promise<Finding[]> => {
+    try {
+      const found = await stateOn(options, internalTopic, topics);
+      const unchecked = `release 0.1.1 does not tell whether it has ${what} on these topics, and the mirror could not tell either. They are not copied, so check that before you switch the source off, or give the mirror's user Read on ${internalTopic} before a promotion`;
+      if (found === undefined) return [{ check, kind: 'note', isUnchecked: true, message: unchecked }];
+      const message = `the source has ${what} that may need it, which are not copied. If you no longer need them, ${advice}`;
+      return [...found.keys()].map((topic) => ({ check, kind: 'unknown', topic, message }));
+    } catch (error) {
+      const message = `the source ${listed.includes(what) ? `has used ${what}, but does not tell whether any are left` : `does not tell whether it has ${what}`} on these topics, and the mirror could not tell either: ${errorMessage(error)}. Give the mirror's user Read on ${internalTopic}, or ${advice}`;
+      return [{ check, kind: 'unknown', message }];
+    }
+  });
   return (await Promise.all(findings)).flat();
 }
 
@@ -73,7 +73,7 @@ export async function unfinishedQueues(
 }
 
 /** Asks the source. Releases up to 0.1.2 do not answer, so their internal topic is read instead. */
-async function stateOn(options: Options, internalTopic: string, mirrors: readonly Topic[]): Promise<TopicState> {
+async function stateOn(options: Options, internalTopic: string, mirrors: readonly Topic[]) {
   const { source, view, clock, signal } = options;
   const { client } = source;
   const names = mirrors.map(({ name }) => name);
@@ -84,12 +84,12 @@ async function stateOn(options: Options, internalTopic: string, mirrors: readonl
   if (listed === undefined) throw new Error(`it does not describe ${internalTopic}`);
   // an internal topic that was never used has a name that clients may not create
   if (listed.errorCode === ERRORS.UNKNOWN_TOPIC_OR_PARTITION || listed.errorCode === ERRORS.INVALID_TOPIC_EXCEPTION)
-    return new Map();
+    return new Map<string, number[]>();
   // Release 0.1.1 tells nothing even to a user who may describe the cluster, and its documented permissions hide the
-  // internal topics. A refusal would stop every promotion, so the state is only listed as not copied.
+  // internal topics. A refusal would stop every promotion, so the answer is undefined, which only warns.
   const isHidden = listed.errorCode === ERRORS.TOPIC_AUTHORIZATION_FAILED && internalTopic !== QUEUES;
   const tellsNothing = !mirrors.some(({ mirror }) => mirror?.details?.isComplete);
-  if (isHidden && tellsNothing && (await client.mayDescribeCluster(view.brokers[0] ?? -1))) return new Map();
+  if (isHidden && tellsNothing && (await client.mayDescribeCluster(view.brokers[0] ?? -1))) return undefined;
   checkErrorCode(listed.errorCode, `describe ${internalTopic}`);
   const routes = listed.partitions.map(({ partitionIndex: partition, leaderId: leader, leaderEpoch }) => ({
     topic: internalTopic,

@@ -10,7 +10,7 @@ import { doubtAbout } from './doubt.ts';
 import { dataLeftBehind, unfinishedQueues } from './left-behind.ts';
 import { recentProducers, recentWrites } from './producers.ts';
 import { RecordChecks } from './record-checks.ts';
-import { checkPatterns, compareSettings, compareTopic, topicsOfSource } from './topics.ts';
+import { checkPatterns, compareSettings, compareTopic, inferredQueueNote, topicsOfSource } from './topics.ts';
 
 /** `keys`: only the records, of the topics that are in doubt. */
 export type Purpose = 'verify' | 'dry run' | 'promote' | 'force' | 'keys';
@@ -144,6 +144,7 @@ export class SourceComparison {
       });
     const here = allowed.flatMap((name) => storage.topic(name) ?? []);
     this.mirrors = here.filter(({ mirror }) => mirror?.source === this.name);
+    this.#add(this.mirrors.flatMap(inferredQueueNote));
     if (source === undefined || view === undefined) return this.#listKnownGaps();
     if (all.length === 0) this.#unknown('topics', `the source ${this.name} has no topic that its patterns select`);
     const promoted = here.filter((topic) => topic.promoted?.source === this.name);
@@ -234,13 +235,8 @@ export class SourceComparison {
   async #listProducers({ client }: Source, records: RecordChecks): Promise<void> {
     this.#add(recentWrites(await records.statuses()));
     try {
-      this.#add(
-        await recentProducers(
-          client,
-          this.#context.clock,
-          [...records.partitions].map(({ route }) => route),
-        ),
-      );
+      const routes = [...records.partitions].map(({ route }) => route);
+      this.#add(await recentProducers(client, this.#context.clock, routes));
     } catch (error) {
       this.#add([
         { check: 'clients', kind: 'note', message: `the source does not list its producers: ${errorMessage(error)}` },

@@ -1,11 +1,12 @@
 /** Compares which topics the two sides have, and their settings. */
 import type { Topic } from '@robustmq/core';
-import { SEPARATE_QUEUE_PREFIX, selects } from '@robustmq/core/internal';
+import { holdOn, SEPARATE_QUEUE_PREFIX, selects } from '@robustmq/core/internal';
 import { ERRORS } from '../../error-codes.ts';
 import type { MirrorContext } from '../context.ts';
 import { CannotFollow, reasonOf } from '../errors.ts';
 import type { Finding } from '../findings.ts';
 import type { Source } from '../source.ts';
+import { ASSUMED_QUEUE_ID } from '../source-details.ts';
 import type { SourceView } from '../source-view.ts';
 import { settingsNotTaken } from '../topic-settings.ts';
 
@@ -30,12 +31,10 @@ export async function checkPatterns({ client, config, notCopied }: Source, view:
   const ofQueues = hasQueues ? patterns.map((pattern) => SEPARATE_QUEUE_PREFIX + pattern) : [];
   const withMessages = hasQueues ? await notCopied.stateIn(view, SEPARATE_QUEUE_PREFIX, [...config.topics]) : undefined;
   const { topics } = await client.metadata([...new Set([...patterns, ...ofQueues].map(exampleOf))]);
-  const denied = new Set(
-    topics.flatMap(({ name, errorCode }) => (errorCode === ERRORS.TOPIC_AUTHORIZATION_FAILED ? name : [])),
-  );
-  const names = [...view.topics.keys()];
+  const denied = topics.filter(({ errorCode }) => errorCode === ERRORS.TOPIC_AUTHORIZATION_FAILED);
+  const isDenied = (pattern: string): boolean => denied.some(({ name }) => name === exampleOf(pattern));
   return patterns.flatMap((pattern): Finding[] => {
-    if (denied.has(exampleOf(pattern))) {
+    if (isDenied(pattern)) {
       const message = `the source may hide topics that match "${pattern}" from the mirror's user. Give that user Describe on all of them, or name the topics in the command`;
       return [{ check: 'topics', kind: 'unknown', message }];
     }
@@ -44,13 +43,12 @@ export async function checkPatterns({ client, config, notCopied }: Source, view:
       const message = `the source hides an AMQP queue that matches "${pattern}" and has messages, which are not copied. Drain the queue, or ${remedy}`;
       return [{ check: 'topics', kind: 'different', message }];
     }
-    if (denied.has(exampleOf(SEPARATE_QUEUE_PREFIX + pattern)) && !pattern.startsWith('amqp-')) {
+    if (isDenied(SEPARATE_QUEUE_PREFIX + pattern) && !pattern.startsWith('amqp-')) {
       const message = `the source may hide AMQP queues that match "${pattern}"${withMessages ? '' : ', and the mirror could not tell whether messages are left in them'}. To copy them, ${remedy}`;
       return [{ check: 'topics', kind: 'note', message, ...(!withMessages && { isUnchecked: true }) }];
     }
-    return names.some((name) => selects([pattern], name))
-      ? []
-      : [{ check: 'topics', kind: 'note', message: `no topic matches "${pattern}"` }];
+    if ([...view.topics.keys()].some((name) => selects([pattern], name))) return [];
+    return [{ check: 'topics', kind: 'note', message: `no topic matches "${pattern}"` }];
   });
 }
 
@@ -81,6 +79,13 @@ export async function compareTopic(
     if (asked?.topics[0]?.errorCode !== ERRORS.UNKNOWN_TOPIC_OR_PARTITION) return found('unknown', reasonOf(error));
     return found('different', 'the source has deleted it. Delete it here too, or promote it by force');
   }
+}
+
+/** An inferred queue's topic is not marked as a queue's own, which would open it to every RabbitMQ permission. */
+export function inferredQueueNote(topic: Topic): Finding[] {
+  const message = `the mirror could not tell whether an AMQP queue created it, so RabbitMQ permissions alone do not cover it here. For each user of such a queue, run: robust-server acl add allow USER create,read,write topic ${topic.name}`;
+  const isInferred = holdOn(topic)?.id === ASSUMED_QUEUE_ID;
+  return isInferred ? [{ check: 'settings', kind: 'note', isUnchecked: true, topic: topic.name, message }] : [];
 }
 
 export function compareSettings({ discovery }: Source, topic: Topic): Finding[] {
