@@ -276,4 +276,10 @@ describe('a queue in a separate topic', () => {
     await primary.run('acl add allow mirror read,describe-configs topic amqp-.orders*');
     await expect(standby.run(PROMOTE)).rejects.toThrow('amqp-.orders: a queue reads it');
   }, 120_000);
+
+  test('cannot be ruled out if the user may not describe the cluster', async () => {
+    const { primary } = await withWaitingMessage('orders');
+    const standby = await standbyOf(primary, ...STATE);
+    expect(await standby.run(PROMOTE)).toMatch(/^Warning: .*AMQP queues.*could not tell.*amqp-\.orders\*/m);
+  }, 120_000);
 });

@@ -34,7 +34,7 @@ export interface MirrorJson {
 export interface PromotedJson extends PromotionResult {
   /** The registry still follows a source, and so refuses new schemas. */
   readonly isImportingSchemas: boolean;
-  /** After a forced promotion, or if their state could not be checked: the kinds of state that only the sources have. */
+  /** After a forced promotion, or an unanswered check of state: the kinds of state that only the sources have. */
   readonly notCopied?: readonly string[];
 }
 

@@ -27,7 +27,7 @@ export async function checkPatterns({ client, config, notCopied }: Source, view:
   const patterns = config.topics.filter((pattern) => !pattern.startsWith('!'));
   const exampleOf = (pattern: string): string => pattern.replaceAll('*', 'any-name').replaceAll('?', '_');
   await notCopied.round(view);
-  const hasQueues = notCopied.list().some((what) => what.startsWith('AMQP'));
+  const hasQueues = notCopied.list().some((what) => what.includes('AMQP'));
   const ofQueues = hasQueues ? patterns.map((pattern) => SEPARATE_QUEUE_PREFIX + pattern) : [];
   const withMessages = hasQueues ? await notCopied.stateIn(view, SEPARATE_QUEUE_PREFIX, [...config.topics]) : undefined;
   const { topics } = await client.metadata([...new Set([...patterns, ...ofQueues].map(exampleOf))]);
