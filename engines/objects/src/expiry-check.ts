@@ -1,6 +1,7 @@
 import type { Clock } from '@robustmq/core';
 import { RecentCheck } from '@robustmq/core/internal';
 import type { ObjectBackend } from './backend.ts';
+import type { Meter } from './store/meter.ts';
 
 /** Rules count in days, so this warns before a new one deletes what is written from then on. */
 const INTERVAL_MS = 3_600_000;
@@ -12,12 +13,13 @@ const INTERVAL_MS = 3_600_000;
 export function expiryCheck(
   { expiryRule, place }: ObjectBackend,
   usedFolders: () => readonly string[],
-  { clock, warn }: { readonly clock: Clock; warn(warning: string | undefined): void },
+  { clock, meter, warn }: { readonly clock: Clock; readonly meter: Meter; warn(warning: string | undefined): void },
 ): () => Promise<void> {
   const checked = new RecentCheck(clock);
   const check = async (): Promise<void> => {
     checked.begin()();
     const folders = usedFolders();
+    if (expiryRule !== undefined) meter.count('GET', { result: 'ok', seconds: 0, bytesOut: 0, bytesIn: 0 });
     const rule = await expiryRule?.(folders);
     warn(
       rule === undefined

@@ -261,7 +261,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       compaction,
       window,
       ownership,
-      checkRules: expiryCheck(backend, folders, { clock, warn: warnAbout('expiry') }),
+      checkRules: expiryCheck(backend, folders, { clock, meter, warn: warnAbout('expiry') }),
       health,
       tables,
       leaseStore,

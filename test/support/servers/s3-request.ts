@@ -36,7 +36,7 @@ export function s3Request({ method = 'GET', url = '/', headers }: IncomingMessag
 
 function kindOf(method: string, ofObject: boolean, query: URLSearchParams): S3Kind {
   if (!ofObject) {
-    if (method === 'GET' && !query.has('location')) return 'LIST';
+    if (method === 'GET' && !query.has('location')) return query.has('lifecycle') ? 'GET' : 'LIST';
     return method === 'POST' && query.has('delete') ? 'DELETE-MANY' : 'BUCKET';
   }
   const ofUpload = query.has('uploadId');
