@@ -2,9 +2,11 @@
 import type { Topic } from '../adapter.ts';
 import { getTopicHold, holdAnnotations } from '../topics/hold.ts';
 
-/** These tell the MQTT broker which topics have retained messages, and which do not take their MQTT name. */
+/** Which topics have retained messages, which do not take their MQTT name, and which wait for their AMQP queue. */
+const RETAINED = /^(mqtt\.(retained|leaves-name)|queue\.created-for-dead-letters$|robust\.queue-name$)/;
+
 export function retainedAnnotations({ annotations = {} }: Pick<Topic, 'annotations'>): Topic['annotations'] {
-  return Object.fromEntries(Object.entries(annotations).filter(([name]) => /^mqtt\.(retained|leaves-name)/.test(name)));
+  return Object.fromEntries(Object.entries(annotations).filter(([name]) => RETAINED.test(name)));
 }
 
 /** A queue's claim on the topic, which waits for that queue after a restore. Undefined if no queue holds it. */

@@ -2,8 +2,9 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Cluster } from '../cluster/cluster.ts';
 import { supports } from '../cluster/features.ts';
 import type { Notice } from '../storage-options.ts';
+import { getTopicHold } from './hold.ts';
 import { listOfTopics } from './policy-risks.ts';
-import { SEPARATE_QUEUE_PREFIX } from './separate-queues.ts';
+import { queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from './separate-queues.ts';
 import { defaultsOf, globMatches, ruleOf } from './settings.ts';
 import type { TopicTable } from './table.ts';
 
@@ -11,23 +12,31 @@ import type { TopicTable } from './table.ts';
 export function separateQueueWarnings(table: TopicTable, cluster: Cluster | undefined): Notice[] {
   const { rules, defaults } = table.policy;
   const older = [...(cluster?.nodes() ?? [])].find(([, row]) => row.state === 'up' && !supports(row, 'queue-rules'));
-  const bypassed = new Set<string>();
+  /** The remedy, by dead-letter topic. */
+  const bypassed = new Map<string, string>();
+  const rightsOn = (topic: string): string => (table.get(topic) ? 'read,write,create,alter-configs' : 'read,write');
+  const isQueue = (topic: string): boolean => getTopicHold(table.get(topic)?.topic ?? {}) !== undefined;
   const differing: string[] = [];
   for (const { name, overrides } of table.rows()) {
     // dead letters are not redirected, or anyone who may declare a queue of that name could read them
     const target = table.get(name)?.topic.settings.deadLetterTopic;
-    if (target !== undefined && target !== name && table.get(SEPARATE_QUEUE_PREFIX + target)) bypassed.add(target);
+    const queue = target && queueOfSeparateTopic(target);
+    if (target !== undefined && target !== name && table.get(SEPARATE_QUEUE_PREFIX + target))
+      bypassed.set(
+        target,
+        `${SEPARATE_QUEUE_PREFIX}${target}. Or give its users ${rightsOn(target)} on the topic ${target}, then drain, delete and declare the queue again`,
+      );
+    else if (queue && queue !== name && isQueue(queue) && !isQueue(target)) bypassed.set(target, queue);
     if (older === undefined || !name.startsWith(SEPARATE_QUEUE_PREFIX)) continue;
     const olderRule = rules.find(({ match }) => globMatches(match, name));
     const applied = [ruleOf(name, overrides, rules), defaultsOf(name, overrides, table.policy)];
     if (!isDeepStrictEqual(applied, [olderRule, defaults])) differing.push(name);
   }
-  const rightsOn = (topic: string): string => (table.get(topic) ? 'read,write,create,alter-configs' : 'read,write');
   const warnings = [...bypassed].map(
-    (queue): Notice => ({
+    ([topic, remedy]): Notice => ({
       code: 'DEAD_LETTERS_BYPASS_QUEUE',
       where: 'topic rules',
-      detail: `the AMQP queue ${queue} does not get the dead letters that go to the topic ${queue}. If its consumers should read them, set deadLetterTopic: ${SEPARATE_QUEUE_PREFIX}${queue}. Or give its users ${rightsOn(queue)} on the topic ${queue}, then drain, delete and declare the queue again`,
+      detail: `the AMQP queue ${queueOfSeparateTopic(topic) ?? topic} does not get the dead letters that go to the topic ${topic}. If its consumers should read them, set deadLetterTopic: ${remedy}`,
     }),
   );
   if (differing.length === 0) return warnings;

@@ -2,10 +2,10 @@
 import { subjectOf } from '@robustmq/broker-common';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
-import { claimAnnotations } from '../../../core/src/archive/archived-annotations.ts';
+import { claimAnnotations, retainedAnnotations } from '../../../core/src/archive/archived-annotations.ts';
 import { nodeCodec } from '../../../core/src/cluster/rows.ts';
 import { run, withNodes } from '../engine-nodes.ts';
-import { inFolder, withNode } from '../node-fixture.ts';
+import { inFolder, urlOf, withNode } from '../node-fixture.ts';
 import { channelOn, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 
 const AMQP = 'brokers.amqp.port=0';
@@ -185,28 +185,91 @@ describe('dead letters that reach a separate topic before its queue is declared'
       expect([node.storage.topic('amqp-.failed').settings.engine, heldOf(node)]).toEqual(['memory', []]);
     }));
 
-  test('are delivered if release 0.1.2 created the topic', () =>
+  test('are delivered in another virtual host', () =>
+    withNode(
+      { sets: [AMQP, rules({ match: 'amqp-shop.orders', deadLetterTopic: 'amqp-shop.failed' })] },
+      async (node) => {
+        await http(node, 'PUT vhosts/shop');
+        const app = await appOn(node, 'shop');
+        await app.assertQueue('orders');
+        await reject(app, 'early');
+        await lettersIn(node, 'amqp-shop.failed').toHaveLength(1);
+        await app.assertQueue('failed');
+        await nextIn(app, 'failed').toBe('early');
+      },
+    ));
+
+  test('are delivered after a restore from the archive, and never by a stream that would miss a shard', () =>
     withNode({ sets }, async (node) => {
       const app = await appOn(node);
-      await node.storage.createTopic('amqp-.failed', { overrides: { shards: 3 } });
       await app.assertQueue('orders');
       await reject(app, 'early');
       await lettersIn(node, 'amqp-.failed').toHaveLength(1);
+      const annotations = retainedAnnotations(node.storage.topic('amqp-.failed'));
+      await node.storage.deleteTopic('amqp-.failed');
+      await node.storage.createTopic('amqp-.failed', { overrides: { annotations, shards: 2 } });
+      await reject(app, 'restored');
+      await lettersIn(node, 'amqp-.failed').toHaveLength(1);
+      const asStream = (await app.plain())
+        .on('error', () => {})
+        .assertQueue('failed', { arguments: { 'x-queue-type': 'stream' } });
+      await expect(asStream).rejects.toThrow(/406.*2 shards/);
       await app.assertQueue('failed');
-      await nextIn(app, 'failed').toBe('early');
+      await nextIn(app, 'failed').toBe('restored');
     }));
 
-  test('do not open an existing topic that the configuration does not name', () =>
-    withNode({ sets: [AMQP] }, async (node) => {
+  test('do not open a topic that existed before, although the configuration names it', () =>
+    withNode({ sets }, async (node) => {
       const app = await appOn(node);
       await node.storage.createTopic('amqp-.failed');
       await app.assertQueue('orders');
-      await run(node, 'topic alter amqp-.orders --dead-letter-topic amqp-.failed');
       await reject(app, 'early');
       await lettersIn(node, 'amqp-.failed').toHaveLength(1);
       await expect(app.assertQueue('failed')).rejects.toThrow('403');
     }));
+
+  test('are a warning if the queue uses the topic of its name', () =>
+    withNode({ sets }, async (node) => {
+      const app = await appOn(node);
+      await run(node, 'acl add allow app read,write topic failed');
+      for (const queue of ['orders', 'failed']) await app.assertQueue(queue);
+      expect(detailsOf(node, 'DEAD_LETTERS_BYPASS_QUEUE')).toEqual([
+        expect.stringMatching(/set deadLetterTopic: failed$/),
+      ]);
+    }));
 });
+
+test('a restored separate topic of unknown origin opens to users who have rules for it and for the queue', () =>
+  withNode({ sets: [AMQP] }, async (node) => {
+    const annotations = { 'robust.hold': JSON.stringify({ id: 'source', name: 'a queue', isRestored: true }) };
+    await node.storage.createTopic('amqp-.orders', { overrides: { annotations } });
+    const declare = async () => (await appOn(node)).assertQueue('orders');
+    await run(node, 'acl add allow app create,read,write topic orders');
+    await expect(declare()).rejects.toThrow('403');
+    await run(node, 'acl add allow app create,read,write topic amqp-.orders');
+    await declare();
+    const app = await appOn(node);
+    await send(app, '', 'orders', 'm');
+    await nextIn(app, 'orders').toBe('m');
+    expect(node.storage.topic('orders')).toBeUndefined();
+  }));
+
+test('a new queue is checked against the subject that release 0.1.2 gave it, if only that one has a schema', () =>
+  withNode({ sets: [AMQP, 'defaults.valueSchema="%t-value"'] }, async (node) => {
+    const register = (subject, type) =>
+      fetch(`${urlOf(node)}/subjects/${subject}/versions`, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify({ schemaType: 'JSON', schema: JSON.stringify({ type }) }),
+      });
+    const publish = async (text) => send(await appOn(node), '', 'orders', text);
+    await (await appOn(node)).assertQueue('orders');
+    await register('amqp-.orders-value', 'object');
+    await publish('{}');
+    await expect(publish('[]')).rejects.toThrow();
+    await register('orders-value', 'array');
+    await publish('[]');
+  }));
 
 test.each([
   ['before', 'read,write'],

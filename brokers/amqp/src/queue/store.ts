@@ -104,7 +104,7 @@ class Store implements QueueStore {
     if (isReservedTopic(this.#shared.storage, name)) return true;
     const topic = this.#shared.storage.topic(name);
     if (topic === undefined || topic.annotations?.[CREATED_FOR_ANNOTATION] !== undefined) return false;
-    return !holdsEarlyDeadLetters(this.#shared.storage, topic);
+    return !holdsEarlyDeadLetters(topic);
   }
 
   leavesQueueName(name: string): boolean {

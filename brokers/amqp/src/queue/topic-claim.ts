@@ -2,7 +2,7 @@
  * A queue claims its topic through topic annotations: a hold, which keeps the messages that the queue still needs, and
  * a guard, which enforces the queue's limits on all writers. The settings of a topic that is in use are not changed.
  */
-import { MAX_PRIORITY_ANNOTATION } from '@robustmq/broker-common/internal';
+import { holdsEarlyDeadLetters, MAX_PRIORITY_ANNOTATION } from '@robustmq/broker-common/internal';
 import { lagFrom, type StorageAdapter, type Topic, type TopicOverrides, type TopicSettings } from '@robustmq/core';
 import { holdAnnotations, holdOn, QUEUE_NAME_ANNOTATION } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
@@ -59,8 +59,8 @@ export function retentionOf({ type, maxAgeMs, maxBytes }: QueueRules): TopicSett
 
 /** Whether a new queue would keep records that an existing topic removes, or refuse records that it accepts. */
 export async function wouldRestrict(storage: StorageAdapter, topic: Topic, rules: QueueRules): Promise<boolean> {
-  // the topic was just created by another client that is declaring the same queue
-  if (topic.annotations?.[CREATED_FOR_ANNOTATION] !== undefined) return false;
+  // the topic was created for this queue, by a dead letter or by another client that is declaring it
+  if (topic.annotations?.[CREATED_FOR_ANNOTATION] !== undefined || holdsEarlyDeadLetters(topic)) return false;
   if (!refusesWhenFull(rules) && rules.maxPriority === 0 && !removesEarly(topic.settings, rules)) return false;
   return !(await isUnused(storage, topic));
 }
@@ -143,16 +143,18 @@ export async function disown(storage: StorageAdapter, topic: Topic): Promise<voi
 }
 
 /** Prepares a disowned topic for a new queue, which may have other arguments. Returns any other topic unchanged. */
-export async function reuse(storage: StorageAdapter, topic: Topic, { type, maxPriority }: QueueRules): Promise<Topic> {
+export async function reuse(storage: StorageAdapter, topic: Topic, rules: QueueRules): Promise<Topic> {
   if (topic.annotations?.[CREATED_FOR_ANNOTATION] !== DELETED_QUEUE || holdOn(topic) !== undefined) return topic;
-  if (type === 'stream' && topic.shards > 1)
-    throw new AmqpError(
-      'PRECONDITION_FAILED',
-      `a deleted queue left the topic ${topic.name} with ${topic.shards} shards, but a stream reads only one: delete the topic first`,
-    );
+  checkStreamShards(topic, rules);
   const { committed } = await storage.shard(topic, 0).offsets();
   const annotations = { [STREAM_START_ANNOTATION]: String(committed) };
-  return await storage.alterTopic(topic.name, { shards: Math.max(topic.shards, maxPriority + 1), annotations });
+  return await storage.alterTopic(topic.name, { shards: Math.max(topic.shards, rules.maxPriority + 1), annotations });
+}
+
+/** @throws PRECONDITION_FAILED */
+export function checkStreamShards({ name, shards }: Topic, { type }: QueueRules): void {
+  const problem = `the topic ${name} already exists with ${shards} shards, but a stream reads only one: delete the topic first`;
+  if (type === 'stream' && shards > 1) throw new AmqpError('PRECONDITION_FAILED', problem);
 }
 
 export function streamStartOf(topic: Topic | undefined): number {

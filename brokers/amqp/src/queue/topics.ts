@@ -27,6 +27,7 @@ import { NEVER, rulesOf } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 import {
   CREATED_FOR_ANNOTATION,
+  checkStreamShards,
   claim,
   claimOf,
   disown,
@@ -80,7 +81,7 @@ export async function createTopic(shared: QueueServices, spec: QueueSpec): Promi
   const { identity, rules } = spec;
   const name = topicOfQueue(identity);
   const found = storage.topic(name) ?? (await makeTopic(storage, name, overridesOf(spec)));
-  const isEarly = found.annotations?.[CREATED_FOR_ANNOTATION] === undefined && holdsEarlyDeadLetters(storage, found);
+  const isEarly = found.annotations?.[CREATED_FOR_ANNOTATION] === undefined && holdsEarlyDeadLetters(found);
   const topic = await (isEarly ? adopt(storage, found, spec) : reuse(storage, found, rules));
   if (isCreatedFor(topic, identity)) return;
   const mirrored = mirrorRefusal(topic);
@@ -164,6 +165,7 @@ function overridesOf(spec: QueueSpec): TopicOverrides {
 
 /** Makes the topic the queue's own, with the records that it has. It keeps its topic rule and its subjects. */
 function adopt(storage: StorageAdapter, topic: Topic, spec: QueueSpec): Promise<Topic> {
+  checkStreamShards(topic, spec.rules);
   const wanted = overridesOf(spec);
   const shards = Math.max(topic.shards, spec.rules.maxPriority + 1);
   const kept = { [QUEUE_NAME_ANNOTATION]: topic.annotations?.[QUEUE_NAME_ANNOTATION] ?? null };

@@ -34,7 +34,8 @@ export async function chooseTopic(
   };
   if (usual !== queue || !needsSeparateTopic(client, queue, imported)) return annotated(usual);
   const separateTopic = separateTopicNameOf(queue);
-  if (store.isForeignTopic(separateTopic)) throw client.refusal('queue', queue);
+  if (store.isForeignTopic(separateTopic) && !(isRestored(client, separateTopic) && mayUse(client, separateTopic)))
+    throw client.refusal('queue', queue);
   try {
     await storage.requireFeature?.('amqp-separate-topics');
   } catch (err) {
@@ -63,6 +64,12 @@ function needsSeparateTopic(client: ClientContext, name: string, imported: Impor
     return imported?.isAmqpOnly === true && topology.store.leavesQueueName(name);
   }
   return imported?.isAmqpOnly || (client.hasPermission && !mayReadAndWrite(ctx.authorizer, principal, topic));
+}
+
+/** Only rules and roles apply to a topic, as opposed to a queue. */
+function mayUse({ ctx: { authorizer }, principal }: ClientContext, name: string): boolean {
+  const topic = { type: 'topic', name } as const;
+  return wouldAllow(authorizer, principal, 'create', topic) && mayReadAndWrite(authorizer, principal, topic);
 }
 
 function isRestored({ ctx }: ClientContext, name: string): boolean {

@@ -35,6 +35,8 @@ const CHUNK_BYTES = 512 * 1024;
 /** Minimum interval between warnings that dead letters cannot be written. */
 const WARN_EVERY_MS = 60_000;
 const EARLY_ANNOTATION = 'queue.created-for-dead-letters';
+/** The names that the AMQP broker derives: `amqp-VHOST.QUEUE`, and `amqp-.QUEUE`. */
+const QUEUE_TOPIC = /^amqp-[\w-]*\../;
 
 export interface DeadLettersOptions {
   readonly ask: Ask;
@@ -238,7 +240,8 @@ export class DeadLetters {
     const found = storage.topic(name);
     if (found !== undefined) return requireWritable(found);
     const queue = queueOfSeparateTopic(name);
-    const own = queue ? { shards: 1, annotations: { [EARLY_ANNOTATION]: 'true', [QUEUE_NAME_ANNOTATION]: queue } } : {};
+    const early = QUEUE_TOPIC.test(name) ? { annotations: { [EARLY_ANNOTATION]: 'true' } } : {};
+    const own = queue ? { shards: 1, annotations: { ...early.annotations, [QUEUE_NAME_ANNOTATION]: queue } } : early;
     const overrides = createdBy({ storage }, undefined, name, own);
     return requireWritable(await storage.createTopic(name, { overrides }).catch(() => storage.ensureTopic(name)));
   }
@@ -269,13 +272,9 @@ export class DeadLetters {
   }
 }
 
-/** Whether this is an AMQP queue's separate topic that a dead letter created, or that the configuration names. */
-export function holdsEarlyDeadLetters(storage: StorageAdapter, { name, annotations, mirror }: Topic): boolean {
-  if (queueOfSeparateTopic(name) === undefined || mirror !== undefined) return false;
-  // a topic's own setting does not count, because its author need not have the right to read the target
-  const namesIt = ({ settings, origins }: Topic): boolean =>
-    settings.deadLetterTopic === name && /^(rule |default$)/.test(origins.deadLetterTopic ?? '');
-  return annotations?.[EARLY_ANNOTATION] !== undefined || [...storage.topics()].some(namesIt);
+/** Whether a dead letter created this topic before the AMQP queue that it is named after was declared. */
+export function holdsEarlyDeadLetters({ annotations, mirror }: Topic): boolean {
+  return annotations?.[EARLY_ANNOTATION] !== undefined && mirror === undefined;
 }
 
 function requireWritable(topic: Topic): Topic {

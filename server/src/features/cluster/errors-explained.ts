@@ -99,8 +99,8 @@ export const ERRORS: Explanations = {
   },
   DEAD_LETTERS_BYPASS_QUEUE: {
     means:
-      'A `deadLetterTopic` has the name of an AMQP queue that is stored in the separate topic `amqp-.NAME`. The dead letters are stored in the topic `NAME`, so the queue does not deliver them.',
-    todo: "If the queue's consumers should read them, set `deadLetterTopic` to `amqp-.NAME`. Or give its users the rights on the topic `NAME` that the warning lists, then drain, delete and declare the queue again. Otherwise choose another name for the dead-letter topic. `robust-server dead ls NAME` lists the dead letters so far.",
+      'A `deadLetterTopic` is `NAME` while the AMQP queue of that name is stored in `amqp-.NAME`, or the other way round. The dead letters are stored, but the queue does not deliver them.',
+    todo: "If the queue's consumers should read them, set `deadLetterTopic` to the queue's topic. Or give its users the rights on the topic `NAME` that the warning lists, then drain, delete and declare the queue again. Otherwise choose another name for the dead-letter topic. `robust-server dead ls NAME` lists the dead letters so far.",
   },
   RULES_HELD: {
     means:
