@@ -181,6 +181,8 @@ test('release 0.1.1 is promoted with the permissions that it documents, unless t
   const output = await standby.run(PROMOTE);
   expect(output).toMatch(/Not copied: .*any MQTT sessions/);
   expect(output).toMatch(warning);
+  // that release has no separate topics
+  expect(output).not.toMatch(/may hide AMQP queues/);
 }, 120_000);
 
 test('release 0.1.2 is refused for state that it has used, until a permission shows that none is left', async () => {
@@ -255,11 +257,83 @@ describe('a queue in a separate topic', () => {
 
     channel.ack(message);
     await channel.checkQueue('orders');
-    expect(await standby.run(`${PROMOTE} --dry-run`)).toMatch(/may hide AMQP queues.*amqp-\.orders\*/s);
+    const warning = 'an AMQP queue that matches "orders\\*" is not mirrored.*DescribeConfigs on amqp-\\.orders\\*';
+    expect(await standby.run(`${PROMOTE} --dry-run`)).toMatch(new RegExp(warning));
+    expect(await standby.run(PROMOTE)).toMatch(
+      new RegExp(`^Promoted orders-log. It accepts writes.\\nWarning: ${warning}\\n$`),
+    );
+    const { unchecked } = JSON.parse(await standby.run(`${PROMOTE} --json`));
+    expect(unchecked).toMatchObject([{ check: 'topics', message: expect.stringMatching(warning) }]);
+  }, 120_000);
+
+  test('stops a promotion while a delayed message waits for it', async () => {
+    const { primary, channel } = await withWaitingMessage();
+    await channel.assertQueue('orders');
+    await channel.assertExchange('later', 'x-delayed-message', { arguments: { 'x-delayed-type': 'direct' } });
+    await channel.bindQueue('orders', 'later', 'key');
+    await send(channel, 'later', 'key', 'delayed', { headers: { 'x-delay': 3_600_000 } });
+    const standby = await standbyOf(primary, 'describe cluster');
+    await expect(standby.run(PROMOTE)).rejects.toThrow('matches "orders*" and has messages');
+  }, 120_000);
+
+  test('that the source cannot read causes a warning', async () => {
+    const { primary } = await withWaitingMessage('orders');
+    const standby = await standbyOf(primary, 'describe cluster');
+    const { storage } = primary.node;
+    const [shard] = storage.shards(storage.topic('amqp-.orders'));
+    const spy = vi.spyOn(shard, 'offsets').mockRejectedValue(new Error('the disk has failed'));
+    onTestFinished(() => spy.mockRestore());
+    expect(await standby.run(PROMOTE)).toMatch(/^Warning: an AMQP queue that matches "orders\*" is not mirrored/m);
+  }, 120_000);
+
+  test.each([
+    ['special characters', 'orders:high', 'orders*'],
+    ['241 characters', `orders${'x'.repeat(235)}`, 'orders*x'],
+  ])(
+    'is matched by a name with %s, until its topic is mirrored or excluded',
+    async (_, queue, pattern) => {
+      const { primary } = await withWaitingMessage(queue);
+      await primary.addUser('mirror', ...RECIPE, 'describe cluster');
+      const sets = (...more) => [
+        AMQP,
+        ...following(primary, ...LOGIN, `topics=${JSON.stringify(['orders-log', pattern, ...more])}`),
+      ];
+      const standby = await startSite(sets());
+      const refusal = await standby.run(PROMOTE).catch(({ message }) => message);
+      expect(refusal).toMatch(/and has messages.*add that topic to the source's topics/);
+      expect(refusal).not.toMatch(/high|xxx/);
+
+      const { name } = [...primary.node.storage.topics()].find((topic) => topic.name.startsWith('amqp-'));
+      await primary.run(`acl add allow mirror read,describe-configs topic ${name}`);
+      await expect(standby.run(PROMOTE)).rejects.toThrow('and has messages');
+      await standby.restart(sets(`!${name}`));
+      expect(await standby.run(`${PROMOTE} --dry-run`)).not.toMatch(/an AMQP queue that matches/);
+      await standby.restart(sets(name));
+      await expect(standby.run(PROMOTE)).rejects.toThrow(/^[^;]*: a queue reads it[^;]*$/);
+    },
+    120_000,
+  );
+
+  test('stops a promotion if the user may only describe its name', async () => {
+    const { primary } = await withWaitingMessage('orders');
+    const rules = ['describe topic orders*', 'read,describe-configs topic orders-log', 'describe group *'];
+    await primary.addUser('mirror', ...rules, 'describe cluster');
+    const standby = await startSite(following(primary, ...LOGIN));
+    await expect(standby.run(PROMOTE)).rejects.toThrow('matches "orders*" and has messages');
+  }, 120_000);
+
+  test('is not confused with a queue of the same name in another virtual host', async () => {
+    const { primary } = await withWaitingMessage();
+    await primary.http('PUT', '/api/vhosts/other', {});
+    await primary.http('PUT', '/api/permissions/other/app', { configure: '.*', write: '.*', read: '.*' });
+    const channel = await channelOn(primary.node, { user: 'app', vhost: 'other' });
+    await channel.assertQueue('orders');
+    await send(channel, '', 'orders', 'waiting');
+    const standby = await standbyOf(primary, 'describe cluster');
     expect(await standby.run(PROMOTE)).toBe('Promoted orders-log. It accepts writes.\n');
   }, 120_000);
 
-  test('is not disclosed if the user may not read its name, and stops nothing if it is excluded', async () => {
+  test('is not disclosed if the user has no right on its name, and stops nothing if it is excluded', async () => {
     const { primary } = await withWaitingMessage('orders-secret', 'orders-old');
     await primary.addUser('mirror', ...RECIPE, 'describe cluster');
     await primary.run('acl add deny mirror all topic orders-secret');

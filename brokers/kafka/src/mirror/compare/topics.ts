@@ -6,7 +6,7 @@ import type { MirrorContext } from '../context.ts';
 import { CannotFollow, reasonOf } from '../errors.ts';
 import type { Finding } from '../findings.ts';
 import type { Source } from '../source.ts';
-import { ASSUMED_QUEUE_ID } from '../source-details.ts';
+import { ASSUMED_QUEUE_ID, kindOf } from '../source-details.ts';
 import type { SourceView } from '../source-view.ts';
 import { settingsNotTaken } from '../topic-settings.ts';
 
@@ -23,13 +23,18 @@ export function topicsOfSource({ storage }: MirrorContext, name: string, source:
 }
 
 /** Kafka lists only the topics that a user may describe, but refuses a request by name even for an absent one. */
-export async function checkPatterns({ client, config, notCopied }: Source, view: SourceView): Promise<Finding[]> {
+export async function checkPatterns(source: Source, view: SourceView): Promise<Finding[]> {
+  const { client, config, notCopied, discovery } = source;
   const patterns = config.topics.filter((pattern) => !pattern.startsWith('!'));
   const exampleOf = (pattern: string): string => pattern.replaceAll('*', 'any-name').replaceAll('?', '_');
   await notCopied.round(view);
-  const hasQueues = notCopied.list().some((what) => what.includes('AMQP'));
+  const amqp = notCopied.list().find((what) => what.includes('AMQP'));
+  // only release 0.1.1 tells nothing to a user who may describe the cluster, and it has no separate topics
+  const isSilent =
+    amqp?.startsWith('any ') && ![...discovery.topics.values()].some((one) => kindOf(one.configs).isComplete);
+  const hasQueues = amqp !== undefined && !(isSilent && (await client.mayDescribeCluster(view.brokers[0] ?? -1)));
   const ofQueues = hasQueues ? patterns.map((pattern) => SEPARATE_QUEUE_PREFIX + pattern) : [];
-  const withMessages = hasQueues ? await notCopied.stateIn(view, SEPARATE_QUEUE_PREFIX, [...config.topics]) : undefined;
+  const hidden = hasQueues ? await notCopied.stateIn(view, SEPARATE_QUEUE_PREFIX, [...config.topics]) : undefined;
   const { topics } = await client.metadata([...new Set([...patterns, ...ofQueues].map(exampleOf))]);
   const denied = topics.filter(({ errorCode }) => errorCode === ERRORS.TOPIC_AUTHORIZATION_FAILED);
   const isDenied = (pattern: string): boolean => denied.some(({ name }) => name === exampleOf(pattern));
@@ -38,14 +43,15 @@ export async function checkPatterns({ client, config, notCopied }: Source, view:
       const message = `the source may hide topics that match "${pattern}" from the mirror's user. Give that user Describe on all of them, or name the topics in the command`;
       return [{ check: 'topics', kind: 'unknown', message }];
     }
-    const remedy = `give the mirror's user Read and DescribeConfigs on ${SEPARATE_QUEUE_PREFIX}${pattern}`;
-    if (withMessages?.has(pattern)) {
-      const message = `the source hides an AMQP queue that matches "${pattern}" and has messages, which are not copied. Drain the queue, or ${remedy}`;
-      return [{ check: 'topics', kind: 'different', message }];
-    }
+    const [hasMessages, isRenamed] = hidden?.get(pattern) ?? [];
+    const remedy = `give the mirror's user Read and DescribeConfigs on ${isRenamed ? "its topic, and add that topic to the source's topics. The topic's name begins with amqp-, and has a hash if the queue's name is long or has special characters" : SEPARATE_QUEUE_PREFIX + pattern}`;
+    const refusal = `the source hides an AMQP queue that matches "${pattern}" and has messages, which are not copied. Drain the queue, or ${remedy}`;
+    if (hasMessages) return [{ check: 'topics', kind: 'different', message: refusal }];
+    const warning = `an AMQP queue that matches "${pattern}" is not mirrored, so any messages that it has or receives stay at the source. To copy it, ${remedy}`;
+    if (hidden?.has(pattern)) return [{ check: 'topics', kind: 'note', isUnchecked: true, message: warning }];
     if (isDenied(SEPARATE_QUEUE_PREFIX + pattern) && !pattern.startsWith('amqp-')) {
-      const message = `the source may hide AMQP queues that match "${pattern}"${withMessages ? '' : ', and the mirror could not tell whether messages are left in them'}. To copy them, ${remedy}`;
-      return [{ check: 'topics', kind: 'note', message, ...(!withMessages && { isUnchecked: true }) }];
+      const message = `the source may hide AMQP queues that match "${pattern}"${hidden ? '' : ', and the mirror could not tell whether messages are left in them'}. To copy them, ${remedy}`;
+      return [{ check: 'topics', kind: 'note', message, ...(!hidden && { isUnchecked: true }) }];
     }
     if ([...view.topics.keys()].some((name) => selects([pattern], name))) return [];
     return [{ check: 'topics', kind: 'note', message: `no topic matches "${pattern}"` }];
