@@ -15,6 +15,8 @@ export async function giveUpLosses(log: ShardLog): Promise<AbandonedRanges> {
   const { logStart } = log;
   const before = new Set(log.rows.filter((row) => row.state === 'LOST').map((row) => row.id));
   await log.acceptLosses();
+  // the store may have lost records of the open segment too, which some engines notice only when they seal it
+  await log.rollNow().catch(() => log.acceptLosses());
   await giveUpUnreadable(log);
   const isFrontLost = log.logStart > logStart && log.rows[0]?.base !== logStart;
   const lost = log.rows.filter((row) => row.state === 'LOST' && !before.has(row.id));
@@ -48,6 +50,9 @@ async function giveUpUnreadable(log: ShardLog): Promise<void> {
 async function isReadable(log: ShardLog, row: SegmentRow): Promise<boolean> {
   if (isUnconfigured(log.environment, row.instance)) return false;
   try {
+    // this writes a newly sealed segment to its final place, which saves the records that only a cache still has
+    if (!isEmptied(log.environment, row.instance))
+      await log.environment.engines.get(row.instance)?.engine.shelf?.place(row.id);
     await bypassCaches(log, row);
     await useSegment(log, row, (reader) => reader.state());
     for await (const _chunk of readRows(log, [row], {})); // each read verifies its data

@@ -86,6 +86,18 @@ test('accepting a loss in the running process does not reuse its offsets', async
   await expectLossUntilAccepted(world);
 });
 
+test.each([
+  [2, ['0:a', '1:b']],
+  [0, []],
+])('accepting a loss that nothing has found yet gives up the offsets from %i on', async (kept, left) => {
+  const world = await afterLoss({ kept });
+  expect(await world.acceptLosses()).toMatchObject([{ base: kept }]);
+  await world.restart('a kill');
+  const base = await world.write('e');
+  expect(base).toBeGreaterThanOrEqual(4);
+  expect([await world.read(), world.storage().status().problems]).toEqual([[...left, `${base}:e`], []]);
+});
+
 test.each(STOPS.flatMap((how) => [1, 3].map((nodes) => [how, nodes] as const)))(
   'a loss that a write has found outlasts %s, with %i nodes',
   async (how, nodes) => {

@@ -175,7 +175,10 @@ export class Segments {
   }
 
   async evict(id: string, maxAgeMs: number): Promise<void> {
-    const place = (await this.find(id))?.row.place;
+    const { uid, place } = (await this.find(id))?.row ?? {};
+    // background checks leave runs in the cache, from which compaction can still save them
+    if (uid !== undefined && place === undefined && maxAgeMs === 0)
+      for (const { object, from } of await this.runs(uid)) this.#environment.forget(object, from);
     if (place === undefined) return;
     const now = this.#environment.clock.monotonic();
     for (const [key, at] of this.#evictedAt) {
