@@ -1,6 +1,6 @@
 /** Compares which topics the two sides have, and their settings. */
 import type { Topic } from '@robustmq/core';
-import { holdOn, SEPARATE_QUEUE_PREFIX, selects } from '@robustmq/core/internal';
+import { holdOn, queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX, selects } from '@robustmq/core/internal';
 import { ERRORS } from '../../error-codes.ts';
 import type { MirrorContext } from '../context.ts';
 import { CannotFollow, reasonOf } from '../errors.ts';
@@ -89,7 +89,9 @@ export async function compareTopic(
 
 /** An inferred queue's topic is not marked as a queue's own, which would open it to every RabbitMQ permission. */
 export function inferredQueueNote(topic: Topic): Finding[] {
-  const message = `the mirror could not tell whether an AMQP queue created it, so RabbitMQ permissions alone do not cover it here. For each user of such a queue, run: robust-server acl add allow USER create,read,write topic ${topic.name}`;
+  const queue = queueOfSeparateTopic(topic.name);
+  const also = queue === undefined ? '' : `, and the same for the topic ${queue}`;
+  const message = `the mirror could not tell whether an AMQP queue created it, so RabbitMQ permissions alone do not cover it here. For each user of such a queue, run: robust-server acl add allow USER create,read,write topic ${topic.name}${also}`;
   const isInferred = holdOn(topic)?.id === ASSUMED_QUEUE_ID;
   return isInferred ? [{ check: 'settings', kind: 'note', isUnchecked: true, topic: topic.name, message }] : [];
 }
