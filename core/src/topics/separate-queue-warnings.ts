@@ -21,7 +21,7 @@ export function separateQueueWarnings(table: TopicTable, cluster: Cluster | unde
     // dead letters are not redirected, or anyone who may declare a queue of that name could read them
     const target = table.get(name)?.topic.settings.deadLetterTopic;
     const queue = target && queueOfSeparateTopic(target);
-    if (target !== undefined && target !== name && table.get(SEPARATE_QUEUE_PREFIX + target))
+    if (target !== undefined && target !== name && isQueue(SEPARATE_QUEUE_PREFIX + target))
       bypassed.set(
         target,
         `${SEPARATE_QUEUE_PREFIX}${target}. Or give its users ${rightsOn(target)} on the topic ${target}, then drain, delete and declare the queue again`,

@@ -187,13 +187,15 @@ describe('dead letters that reach a separate topic before its queue is declared'
 
   test('are delivered in another virtual host', () =>
     withNode(
-      { sets: [AMQP, rules({ match: 'amqp-shop.orders', deadLetterTopic: 'amqp-shop.failed' })] },
+      { sets: [AMQP, 'defaults.shards=3', rules({ match: 'amqp-shop.orders', deadLetterTopic: 'amqp-shop.failed' })] },
       async (node) => {
         await http(node, 'PUT vhosts/shop');
         const app = await appOn(node, 'shop');
         await app.assertQueue('orders');
         await reject(app, 'early');
         await lettersIn(node, 'amqp-shop.failed').toHaveLength(1);
+        // as a stream needs
+        expect(node.storage.topic('amqp-shop.failed').shards).toBe(1);
         await app.assertQueue('failed');
         await nextIn(app, 'failed').toBe('early');
       },
@@ -228,6 +230,16 @@ describe('dead letters that reach a separate topic before its queue is declared'
       await expect(app.assertQueue('failed')).rejects.toThrow('403');
     }));
 
+  test('stay closed to a user who has a deny rule for their topic', () =>
+    withNode({ sets }, async (node) => {
+      const app = await appOn(node);
+      await app.assertQueue('orders');
+      await reject(app, 'early');
+      await lettersIn(node, 'amqp-.failed').toHaveLength(1);
+      await run(node, 'acl add deny app read topic amqp-.failed');
+      await expect(app.assertQueue('failed')).rejects.toThrow('403');
+    }));
+
   test('are a warning if the queue uses the topic of its name', () =>
     withNode({ sets }, async (node) => {
       const app = await appOn(node);
@@ -236,6 +248,10 @@ describe('dead letters that reach a separate topic before its queue is declared'
       expect(detailsOf(node, 'DEAD_LETTERS_BYPASS_QUEUE')).toEqual([
         expect.stringMatching(/set deadLetterTopic: failed$/),
       ]);
+      await reject(app, 'early');
+      await lettersIn(node, 'amqp-.failed').toHaveLength(1);
+      await run(node, 'topic alter amqp-.orders --dead-letter-topic failed');
+      expect(detailsOf(node, 'DEAD_LETTERS_BYPASS_QUEUE')).toEqual([]);
     }));
 });
 
@@ -255,7 +271,7 @@ test('a restored separate topic of unknown origin opens to users who have rules 
   }));
 
 test('a new queue is checked against the subject that release 0.1.2 gave it, if only that one has a schema', () =>
-  withNode({ sets: [AMQP, 'defaults.valueSchema="%t-value"'] }, async (node) => {
+  withNode({ sets: [AMQP, 'defaults.valueSchema="orders.%t-value"'] }, async (node) => {
     const register = (subject, type) =>
       fetch(`${urlOf(node)}/subjects/${subject}/versions`, {
         method: 'POST',
@@ -264,10 +280,10 @@ test('a new queue is checked against the subject that release 0.1.2 gave it, if 
       });
     const publish = async (text) => send(await appOn(node), '', 'orders', text);
     await (await appOn(node)).assertQueue('orders');
-    await register('amqp-.orders-value', 'object');
+    await register('orders.amqp-.orders-value', 'object');
     await publish('{}');
     await expect(publish('[]')).rejects.toThrow();
-    await register('orders-value', 'array');
+    await register('orders.orders-value', 'array');
     await publish('[]');
   }));
 

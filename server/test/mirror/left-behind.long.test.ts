@@ -351,6 +351,13 @@ describe('a queue in a separate topic', () => {
     await expect(standby.run(PROMOTE)).rejects.toThrow('amqp-.orders: a queue reads it');
   }, 120_000);
 
+  test('with special characters cannot be ruled out for an older source, whatever the permissions', async () => {
+    const { primary } = await withWaitingMessage('orders:high');
+    withoutStateAnswers();
+    const standby = await standbyOf(primary, 'describe cluster', 'read,describe-configs topic amqp-.orders*');
+    expect(await standby.run(PROMOTE)).toMatch(/^Warning: .*could not tell.*special characters/m);
+  }, 120_000);
+
   test('cannot be ruled out if the user may not describe the cluster', async () => {
     const { primary } = await withWaitingMessage('orders');
     const standby = await standbyOf(primary, ...STATE);

@@ -1,4 +1,5 @@
-import { createdBy, LEAVES_NAME, mayReadAndWrite } from '@robustmq/broker-common/internal';
+import { Access } from '@robustmq/broker-common';
+import { createdBy, holdsEarlyDeadLetters, LEAVES_NAME, mayReadAndWrite } from '@robustmq/broker-common/internal';
 import { isStorageError } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import type { TopicChoice } from '../model/stored-queue.ts';
@@ -36,6 +37,7 @@ export async function chooseTopic(
   const separateTopic = separateTopicNameOf(queue);
   if (store.isForeignTopic(separateTopic) && !(isRestored(client, separateTopic) && mayUse(client, separateTopic)))
     throw client.refusal('queue', queue);
+  if (isDeniedEarlyLetters(client, separateTopic)) throw client.refusal('queue', queue);
   try {
     await storage.requireFeature?.('amqp-separate-topics');
   } catch (err) {
@@ -64,6 +66,14 @@ function needsSeparateTopic(client: ClientContext, name: string, imported: Impor
     return imported?.isAmqpOnly === true && topology.store.leavesQueueName(name);
   }
   return imported?.isAmqpOnly || (client.hasPermission && !mayReadAndWrite(ctx.authorizer, principal, topic));
+}
+
+/** The queue's operations are checked under its own name, so a deny rule for the topic applies here or never. */
+function isDeniedEarlyLetters({ ctx: { storage, accessControl }, principal }: ClientContext, name: string): boolean {
+  const topic = storage.topic(name);
+  if (topic === undefined || !holdsEarlyDeadLetters(topic) || !(accessControl instanceof Access)) return false;
+  const operations = ['create', 'read', 'write', 'delete'] as const;
+  return operations.some((operation) => accessControl.isDenied(principal, operation, { type: 'topic', name }));
 }
 
 /** Only rules and roles apply to a topic, as opposed to a queue. */

@@ -240,8 +240,8 @@ export class DeadLetters {
     const found = storage.topic(name);
     if (found !== undefined) return requireWritable(found);
     const queue = queueOfSeparateTopic(name);
-    const early = QUEUE_TOPIC.test(name) ? { annotations: { [EARLY_ANNOTATION]: 'true' } } : {};
-    const own = queue ? { shards: 1, annotations: { ...early.annotations, [QUEUE_NAME_ANNOTATION]: queue } } : early;
+    const annotations = { [EARLY_ANNOTATION]: 'true', ...(queue && { [QUEUE_NAME_ANNOTATION]: queue }) };
+    const own = QUEUE_TOPIC.test(name) ? { shards: 1, annotations } : {};
     const overrides = createdBy({ storage }, undefined, name, own);
     return requireWritable(await storage.createTopic(name, { overrides }).catch(() => storage.ensureTopic(name)));
   }

@@ -126,7 +126,10 @@ export class RecordCheck {
     const subject = subjectOf(topic, side);
     const queue = topic.annotations?.[QUEUE_NAME_ANNOTATION];
     if (subject === undefined || queue === undefined) return subject;
-    const names = [subject, subject.replace(queue, topic.name)];
+    // the setting no longer shows which occurrence of the queue's name was `%t`
+    const names = [subject];
+    for (let at = subject.indexOf(queue); at >= 0; at = subject.indexOf(queue, at + 1))
+      names.push(subject.slice(0, at) + topic.name + subject.slice(at + queue.length));
     return names.find((name) => this.#liveVersionsOf(name).versions.size > 0) ?? subject;
   }
 

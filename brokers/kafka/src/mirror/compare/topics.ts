@@ -53,6 +53,10 @@ export async function checkPatterns(source: Source, view: SourceView): Promise<F
       const message = `the source may hide AMQP queues that match "${pattern}"${hidden ? '' : ', and the mirror could not tell whether messages are left in them'}. To copy them, ${remedy}`;
       return [{ check: 'topics', kind: 'note', message, ...(!hidden && { isUnchecked: true }) }];
     }
+    if (hasQueues && !hidden && /[*?]/.test(pattern) && !pattern.startsWith('amqp-')) {
+      const message = `the mirror could not tell whether "${pattern}" matches an AMQP queue whose name is long or has special characters. Such a queue is mirrored only if you add its topic, whose name begins with amqp-, to the source's topics`;
+      return [{ check: 'topics', kind: 'note', isUnchecked: true, message }];
+    }
     if ([...view.topics.keys()].some((name) => selects([pattern], name))) return [];
     return [{ check: 'topics', kind: 'note', message: `no topic matches "${pattern}"` }];
   });
