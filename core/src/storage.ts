@@ -47,7 +47,6 @@ import { liveKey } from './shard/chain.ts';
 import { instanceOf, type ShardEnvironment } from './shard/environment.ts';
 import type { ShardLog } from './shard/log.ts';
 import { offsetsWithGaps } from './shard/reading.ts';
-import { saveOpenSegments } from './shard/repairs.ts';
 import { erasureDelayMs } from './shard/segment-age.ts';
 import { LogShard } from './shard/shard.ts';
 import { Shards } from './shard/shards.ts';
@@ -169,7 +168,6 @@ class NodeStorage implements InternalStorage {
       wake: (instance) => this.#background.runManifests(instance),
       committed: async (topic, index) => (await this.shard(topic, index).offsets()).committed,
       released: () => this.#background.run('engines'),
-      repaired: (instance) => void saveOpenSegments(instance, this.#shards.logs()),
       pause: () => sleep(this.#environment, 1000),
     });
     this.services.set(RestoreChecks, this.#manifests.checks);

@@ -37,8 +37,6 @@ export interface ManifestsOptions {
   wake(instance: string): void;
   /** Requests the maintenance of the engines. */
   released?(): void;
-  /** Called on every node when a store that had lost its newest manifest has taken a new one. */
-  repaired?(instance: string): void;
   /** Waits between attempts to reach Meta. */
   pause(): Promise<void>;
   committed(topic: Topic, shard: number): Promise<number>;
@@ -290,10 +288,7 @@ export class Manifests {
     if (isNewestLost(row)) {
       this.#awaitingRepair.add(instance);
       this.#updaters.get(instance)?.markTopicsChanged();
-    } else if (this.#awaitingRepair.delete(instance)) {
-      this.checks.repeatAfter('repaired');
-      this.#options.repaired?.(instance);
-    }
+    } else if (this.#awaitingRepair.delete(instance)) this.checks.repeatAfter('repaired');
   }
 
   #topicChanged(type: 'created' | 'altered' | 'deleted', topic: Topic, signal: AbortSignal): void {

@@ -169,13 +169,3 @@ export class Repairs {
       );
   }
 }
-
-/** Writes the open segments to a store that has lost objects, while this node's cache may have them. Never rejects. */
-export async function saveOpenSegments(instance: string, logs: Iterable<LogView>): Promise<void> {
-  for (const log of [...logs]) {
-    const { open } = log;
-    if (open?.instance.name !== instance) continue;
-    const saved = log.rollNow().then(() => open.instance.engine.shelf?.place(open.row.id));
-    await saved.catch(() => {}); // the next manifest tries again, and reports a segment that it cannot read
-  }
-}

@@ -1,6 +1,5 @@
 /** The store loses the records of an open segment while its node runs. */
 import { describe, expect, test } from 'vitest';
-import { readAll } from '../../../../core/test/storage/harness.ts';
 import { lakeWorld } from '../year/lake-world.ts';
 import { MINUTE } from '../year/skipping-clock.ts';
 
@@ -47,24 +46,22 @@ describe.each(['objects', 'files'])('on a store of %s, accepting the loss', (kin
   });
 });
 
-test.each([1, 3])('%i nodes save cached records by themselves after a check has found the loss', async (size) => {
-  const world = await lakeWorld('objects', size);
-  await world.create('t', { engine: 'lake', shards: size });
+test('an idle topic is intact after its store was on an empty volume for a while', async () => {
+  const world = await lakeWorld('objects');
+  for (const name of ['idle', 'busy']) await world.create(name, { engine: 'lake' });
   await world.skip(MINUTE);
-  const writeToAll = async (value: string) => {
-    for (let index = 0; index < size; index++) await world.write('t', [value], index);
-  };
-  const missing = async () => (await world.run(world.cluster.check())).topics.flatMap((topic) => topic.missing);
-  await writeToAll('first');
+  const stored = await world.write('idle', ['first']);
+  await world.write('busy', ['first']);
   await world.skip(MINUTE);
-  world.bucket.objects.clear();
-  await writeToAll('second');
-  expect(await missing()).not.toEqual([]);
+  const { objects } = world.bucket;
+  const volume = new Map(objects);
+  objects.clear();
+  await world.write('busy', ['second']);
+  await world.run(world.cluster.check());
   await world.skip(2 * MINUTE);
-  expect(await missing()).toEqual([]);
+  objects.clear();
+  for (const [key, object] of volume) objects.set(key, object);
   await world.restart();
-  await world.skip(MINUTE);
-  for (let index = 0; index < size; index++)
-    expect(await world.run(readAll(world.shard('t', index)))).toEqual(['0:first', '1:second']);
+  expect(await world.read('idle')).toEqual(stored);
   world.cluster.kill();
 });
