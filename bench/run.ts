@@ -26,6 +26,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     file: 'services/services.ts',
     needs: ['kafka-clients'],
   },
+  cost: { what: 'promises and heap bytes for a Kafka batch of one record', file: 'cost/cost.ts' },
   storage: { what: 'local-file and memory compared with the raw disk', file: 'storage/storage.ts' },
   engine: { what: 'the engines given as arguments, on the same workloads', file: 'storage/engine.ts' },
   engines: {

@@ -44,7 +44,7 @@ const node = (protocol: Row['protocol'], isSecure = false, bin?: string, sets: r
     });
     const server = new ServerProcess({
       data,
-      sets: ['defaults.retention.bytes=2GB', ...sets],
+      sets: ['defaults.retention.bytes=2GB', 'topics=[{"match":"memory-*","engine":"memory"}]', ...sets],
       amqp: protocol === 'amqp',
       rocketmq: protocol === 'rocketmq',
       tls: isSecure,

@@ -67,8 +67,13 @@ export async function produceBatch(port: number, batch: Uint8Array, seconds: num
 }
 
 /** Writes `rate` 1 KB records per second, each in its own batch and request. */
-export async function produceUnbatched(port: number, rate: number, seconds: number): Promise<Outcome> {
-  const { wire, topic } = await newTopic(port);
+export async function produceUnbatched(
+  port: number,
+  rate: number,
+  seconds: number,
+  prefix?: 'memory',
+): Promise<Outcome> {
+  const { wire, topic } = await newTopic(port, 1, prefix);
   const batch = encodeBatch([{ timestamp: Date.now(), key: null, value: RECORD }]);
   const latencies = new Latencies();
   const answers: Promise<void>[] = [];
@@ -142,9 +147,10 @@ async function filledTopic(port: number): Promise<FilledTopic> {
   return { port, topic, batch, end };
 }
 
-async function newTopic(port: number, partitions = 1): Promise<{ wire: KafkaWire; topic: string }> {
+/** Our node has a rule that puts `memory-*` on that engine. */
+async function newTopic(port: number, partitions = 1, prefix = 'bench'): Promise<{ wire: KafkaWire; topic: string }> {
   const wire = await KafkaWire.open(port);
-  const topic = `bench-${process.pid}-${++topics}`;
+  const topic = `${prefix}-${process.pid}-${++topics}`;
   const error = await wire.createTopic(topic, partitions);
   if (error !== 0) throw new Error(`creating a topic: error ${error}`);
   // Apache Kafka responds before the partition has a leader

@@ -97,6 +97,13 @@ export const ROWS: readonly Row[] = [
     open: (port) => ({ run: (seconds) => produceUnbatched(port, PACED_RATE, seconds) }),
   },
   {
+    name: 'kafka-latency-memory',
+    protocol: 'kafka',
+    what: 'The same on `memory`, which does not sync',
+    isPaced: true,
+    open: (port) => ({ run: (seconds) => produceUnbatched(port, PACED_RATE, seconds, 'memory') }),
+  },
+  {
     name: 'kafka-read',
     protocol: 'kafka',
     what: 'Kafka read, from the beginning',
@@ -111,6 +118,7 @@ export const ROWS: readonly Row[] = [
     open: (port) => reading(port, consumeByKcat),
   },
   java('kafka-java-wide', 'defaults, 1,000 partitions', 1000),
+  java('kafka-java-wider', 'defaults, 5,000 partitions', 5000),
   java('kafka-java-wide-buffer', 'buffer of 128 MB, 1,000 partitions', 1000, 'buffer.memory=134217728'),
   mqtt('mqtt-one', 'MQTT QoS 1, one to one', { qos: 1, publishers: 1, subscribers: 1 }),
   mqtt('mqtt-zero', 'MQTT QoS 0, one to one', { qos: 0, publishers: 1, subscribers: 1 }),

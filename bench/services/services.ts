@@ -85,7 +85,8 @@ async function measure(pids: readonly number[], load: object): Promise<Figures> 
     if (line !== 'measuring') {
       const { produced, consumed, p50Ms, p99Ms } = JSON.parse(line);
       const cores = (usedMs() - before) / (performance.now() - since);
-      return { 'produced/s': produced, 'consumed/s': consumed, p50Ms, p99Ms, cores };
+      const cost = produced > 0 && { 'CPU us/record': (1e6 * cores) / produced };
+      return { 'produced/s': produced, 'consumed/s': consumed, p50Ms, p99Ms, cores, ...cost };
     }
     [since, before] = [performance.now(), usedMs()];
   }

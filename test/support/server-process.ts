@@ -46,6 +46,8 @@ export interface StartOptions {
   readonly logFile?: string;
   /** How far the server's system clock is ahead. */
   readonly clockAheadMs?: number;
+  /** Additional environment variables. */
+  readonly env?: Readonly<Record<string, string>>;
 }
 
 interface Listener {
@@ -87,7 +89,7 @@ export class ServerProcess {
       '--json',
       ...settings.flatMap((setting) => ['--set', setting]),
     ];
-    const env = options.clockAheadMs ? envWithClockAhead(options.clockAheadMs) : process.env;
+    const env = { ...(options.clockAheadMs ? envWithClockAhead(options.clockAheadMs) : process.env), ...options.env };
     this.#child = spawn(bin, args, { cwd, gid, env, stdio: ['ignore', 'pipe', 'pipe'] });
     this.#exit = once(this.#child, 'close');
     if (this.#child.stderr === null) throw new Error('no stderr');
