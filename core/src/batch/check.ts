@@ -8,6 +8,7 @@ import {
   type BatchHeader,
   CODECS,
   CRC_FROM,
+  peekHeader,
   readHeader,
   viewOf,
 } from './header.ts';
@@ -22,7 +23,11 @@ const NATIVE_CRC_BYTES = 320;
  * @throws BATCH_INVALID
  */
 export function checkBatch(bytes: Uint8Array, at = 0): BatchHeader {
-  const header = checkShape(bytes, at);
+  return checkCrc(bytes, at, checkShape(bytes, at));
+}
+
+/** @returns the header. @throws BATCH_INVALID */
+export function checkCrc(bytes: Uint8Array, at: number, header: BatchHeader): BatchHeader {
   const actual = crcOf(bytes, at, header.bytes);
   if (actual !== header.crc) throw invalid(`CRC is ${hex(actual)}, the header says ${hex(header.crc)}`, at);
   return header;
@@ -37,11 +42,19 @@ export function crcOf(bytes: Uint8Array, at: number, size: number): number {
 
 /** As {@link checkBatch} without the CRC. */
 export function checkShape(bytes: Uint8Array, at = 0): BatchHeader {
+  return checkedHeader(bytes, at, readHeader(bytes, at));
+}
+
+/** As {@link checkShape}, with the reused result of {@link peekHeader}. */
+export function peekShape(bytes: Uint8Array, at = 0): BatchHeader {
+  return checkedHeader(bytes, at, peekHeader(bytes, at));
+}
+
+function checkedHeader(bytes: Uint8Array, at: number, header: BatchHeader): BatchHeader {
   if (bytes.length - at < BATCH_HEADER_BYTES)
     throw invalid(`${bytes.length - at} bytes are too few for a batch header`, at);
   const magic = bytes[at + 16];
   if (magic !== BATCH_MAGIC) throw invalid(`magic is ${magic}, only version 2 batches are supported`, at);
-  const header = readHeader(bytes, at);
   if (header.bytes < BATCH_HEADER_BYTES || header.bytes > bytes.length - at)
     throw invalid(
       `batch length is ${header.bytes - BATCH_LOG_OVERHEAD}, but ${bytes.length - at} bytes are available`,

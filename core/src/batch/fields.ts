@@ -3,7 +3,7 @@
  * read.
  */
 export function int32At(bytes: Uint8Array, at: number): number {
-  return (byte(bytes, at) << 24) | (byte(bytes, at + 1) << 16) | (byte(bytes, at + 2) << 8) | byte(bytes, at + 3);
+  return ((bytes[at] ?? 0) << 24) | ((bytes[at + 1] ?? 0) << 16) | ((bytes[at + 2] ?? 0) << 8) | (bytes[at + 3] ?? 0);
 }
 
 export function uint32At(bytes: Uint8Array, at: number): number {
@@ -18,11 +18,12 @@ export function int64At(bytes: Uint8Array, at: number): number {
   return high === low >> 31 ? low : high * 2 ** 32 + (low >>> 0);
 }
 
+/** Joins the halves of a large value. It is so short that V8 always inlines it, and does not allocate the result. */
+export function int64Of(high: number, low: number): number {
+  return high * 2 ** 32 + (low >>> 0);
+}
+
 /** The nearest safe integer. A record's timestamp may be any 64-bit value, such as a time in nanoseconds. */
 export function toSafeInteger(value: number): number {
   return Math.min(Math.max(value, Number.MIN_SAFE_INTEGER), Number.MAX_SAFE_INTEGER);
-}
-
-function byte(bytes: Uint8Array, at: number): number {
-  return bytes[at] ?? 0;
 }

@@ -1,4 +1,4 @@
-import { int32At, int64At } from './fields.ts';
+import { int32At, int64At, int64Of } from './fields.ts';
 
 /**
  * The header of a Kafka record batch, version 2 (magic 2). Big-endian.
@@ -57,13 +57,32 @@ export function readHeader(bytes: Uint8Array, at = 0): BatchHeader {
     crc: int32At(bytes, at + 17) >>> 0,
     attributes: int16At(bytes, at + 21),
     lastOffsetDelta: int32At(bytes, at + 23),
-    baseTimestamp: int64At(bytes, at + 27),
-    maxTimestamp: int64At(bytes, at + 35),
+    baseTimestamp: int64Of(int32At(bytes, at + 27), int32At(bytes, at + 31)),
+    maxTimestamp: int64Of(int32At(bytes, at + 35), int32At(bytes, at + 39)),
     producerId: int64At(bytes, at + 43),
     producerEpoch: int16At(bytes, at + 51),
     baseSequence: int32At(bytes, at + 53),
     recordCount: int32At(bytes, at + 57),
   };
+}
+
+const peeked: { -readonly [Field in keyof BatchHeader]: number } = readHeader(new Uint8Array(BATCH_HEADER_BYTES));
+
+/** Like {@link readHeader}, but allocates nothing: the next call overwrites the result. */
+export function peekHeader(bytes: Uint8Array, at = 0): BatchHeader {
+  peeked.baseOffset = int64At(bytes, at);
+  peeked.bytes = int32At(bytes, at + 8) + BATCH_LOG_OVERHEAD;
+  peeked.leaderEpoch = int32At(bytes, at + 12);
+  peeked.crc = int32At(bytes, at + 17) >>> 0;
+  peeked.attributes = int16At(bytes, at + 21);
+  peeked.lastOffsetDelta = int32At(bytes, at + 23);
+  peeked.baseTimestamp = int64Of(int32At(bytes, at + 27), int32At(bytes, at + 31));
+  peeked.maxTimestamp = int64Of(int32At(bytes, at + 35), int32At(bytes, at + 39));
+  peeked.producerId = int64At(bytes, at + 43);
+  peeked.producerEpoch = int16At(bytes, at + 51);
+  peeked.baseSequence = int32At(bytes, at + 53);
+  peeked.recordCount = int32At(bytes, at + 57);
+  return peeked;
 }
 
 /** One past the last offset of the batch. */
@@ -80,7 +99,7 @@ export function isLogAppendTime(header: BatchHeader): boolean {
   return (header.attributes & 0x08) !== 0;
 }
 
-export function isTransactional(header: BatchHeader): boolean {
+export function isTransactional(header: Pick<BatchHeader, 'attributes'>): boolean {
   return (header.attributes & 0x10) !== 0;
 }
 

@@ -20,9 +20,6 @@ const NO_HEADERS: readonly RecordHeader[] = [];
  *       | { keyLength varint | key | valueLength varint (-1: null) | value }*
  */
 export class RecordCursor {
-  readonly header: BatchHeader;
-  /** The uncompressed records: a view of the batch, or the decompressed data. */
-  readonly bytes: Uint8Array;
   offset = -1;
   timestamp = -1;
   /** Where the current record starts (at its length field) and ends in `bytes`. */
@@ -31,7 +28,7 @@ export class RecordCursor {
   /** The positions in `bytes` of the current record's attributes and offset delta. */
   attributesAt = 0;
   offsetDeltaAt = 0;
-  readonly #appendTime: boolean;
+  #header: BatchHeader;
   readonly #reader: VarintReader;
   #seen = 0;
   #lastDelta = -1;
@@ -55,10 +52,18 @@ export class RecordCursor {
   ) {
     const header = checkShape(batch, at);
     const stored = batch.subarray(at + BATCH_HEADER_BYTES, at + header.bytes);
-    this.header = header;
-    this.bytes = unpack(effectiveCodec(header, stored), stored, maxDecompressedBytes);
-    this.#appendTime = isLogAppendTime(header);
-    this.#reader = new VarintReader(this.bytes, 0, this.bytes.length, (what) => this.#invalid(what));
+    const bytes = unpack(effectiveCodec(header, stored), stored, maxDecompressedBytes);
+    this.#header = header;
+    this.#reader = new VarintReader(bytes, 0, bytes.length, (what) => this.#invalid(what));
+  }
+
+  get header(): BatchHeader {
+    return this.#header;
+  }
+
+  /** The uncompressed records: a view of the batch, or the decompressed data. */
+  get bytes(): Uint8Array {
+    return this.#reader.bytes;
   }
 
   /** Like the constructor, but a slow codec does not block the event loop. @throws BATCH_INVALID */
@@ -86,7 +91,7 @@ export class RecordCursor {
     this.attributesAt = reader.at++; // the format defines no record attributes
     const timestampDelta = reader.int64();
     this.offsetDeltaAt = reader.at;
-    this.timestamp = this.#appendTime
+    this.timestamp = isLogAppendTime(this.header)
       ? this.header.maxTimestamp
       : toSafeInteger(this.header.baseTimestamp + timestampDelta);
     const offsetDelta = reader.int32();
@@ -111,6 +116,15 @@ export class RecordCursor {
     this.#seen = 0;
     this.#lastDelta = -1;
     this.end = 0;
+  }
+
+  /** @internal Moves to before the first record of another uncompressed batch, without allocating. */
+  reuse(batch: Uint8Array, header: BatchHeader): void {
+    this.#header = header;
+    this.#reader.bytes = batch;
+    this.#reader.end = batch.length;
+    this.rewind();
+    this.end = BATCH_HEADER_BYTES;
   }
 
   get headerCount(): number {

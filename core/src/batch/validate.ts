@@ -2,11 +2,12 @@
 
 import type { Pace } from '../async/pace.ts';
 import { StorageError } from '../errors.ts';
+import { peekShape } from './check.ts';
 import { decompressAsync } from './codec/async.ts';
 import { decompress, MAX_DECOMPRESSED_BYTES } from './codec/codec.ts';
 import { decompressLz4, decompressLz4Async } from './codec/lz4.ts';
 import { decompressTransiently } from './codec/transient.ts';
-import { BATCH_HEADER_BYTES, type Codec, codecOf, readHeader } from './header.ts';
+import { BATCH_HEADER_BYTES, BATCH_LOG_OVERHEAD, BATCH_MAGIC, type Codec, codecOf, readHeader } from './header.ts';
 import { MAX_HEADERS_IN_BATCH, MAX_HEADERS_IN_RECORD, MAX_RECORDS } from './limits.ts';
 import { RecordCursor } from './records-cursor.ts';
 
@@ -28,6 +29,12 @@ interface ValidationState extends ValidRecords {
 /** The number of records read between checks of the clock. */
 const RECORDS_PER_STEP = 8192;
 
+/** A batch without records. */
+const NO_BATCH = new Uint8Array(BATCH_HEADER_BYTES);
+NO_BATCH[11] = BATCH_HEADER_BYTES - BATCH_LOG_OVERHEAD;
+NO_BATCH[16] = BATCH_MAGIC;
+let reused: ValidationState | undefined;
+
 /**
  * Decodes each record of the one batch.
  * @throws BATCH_INVALID, also when the records take more than `maxDecompressedBytes`, or there are too many records or
@@ -41,6 +48,26 @@ export function validateRecords(batch: Uint8Array, maxDecompressedBytes: number)
 export function validateRecordTimes(batch: Uint8Array, maxDecompressedBytes: number): RecordTimes {
   const { min, max } = validateAll(new RecordCursor(batch, 0, maxDecompressedBytes, decompressTransiently));
   return { min, max };
+}
+
+/** Like `validateRecordTimes`. An uncompressed batch allocates nothing, and the next call overwrites its result. */
+export function peekRecordTimes(batch: Uint8Array, maxDecompressedBytes: number): Readonly<RecordTimes> {
+  const header = peekShape(batch);
+  if (codecOf(header) !== 'none' || header.bytes !== batch.length || header.recordCount > MAX_RECORDS)
+    return validateRecordTimes(batch, maxDecompressedBytes);
+  reused ??= initialState(new RecordCursor(NO_BATCH));
+  const times = reused;
+  times.min = Number.POSITIVE_INFINITY;
+  times.max = Number.NEGATIVE_INFINITY;
+  times.headers = 0;
+  times.cursor.reuse(batch, header);
+  try {
+    while (validateNextRecords(times));
+    return times;
+  } finally {
+    // the batch may be a view of a large request
+    times.cursor.reuse(NO_BATCH, header);
+  }
 }
 
 /** Like `validateRecords`, for a batch of any size. Works in steps, and runs slow codecs on other threads. */

@@ -6,8 +6,8 @@
 /** Reads varints sequentially. Throws the error created by `bad` instead of reading past `end`. */
 export class VarintReader {
   at: number;
-  readonly bytes: Uint8Array;
-  readonly end: number;
+  bytes: Uint8Array;
+  end: number;
   readonly #createError: (what: string) => Error;
 
   constructor(bytes: Uint8Array, at: number, end: number, bad: (what: string) => Error) {

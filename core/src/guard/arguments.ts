@@ -1,6 +1,6 @@
 /** Validates the arguments passed to an engine. Each check throws INVALID_ARGUMENT unless it documents another code. */
 import { checkShape, MAX_OFFSET } from '../batch/check.ts';
-import { int32At, int64At } from '../batch/fields.ts';
+import { int32At, int64At, int64Of } from '../batch/fields.ts';
 import { BATCH_HEADER_BYTES, BATCH_LOG_OVERHEAD, BATCH_MAGIC, CODECS } from '../batch/header.ts';
 import { MAX_STATE_BYTES } from '../engine.ts';
 import { StorageError } from '../errors.ts';
@@ -64,9 +64,9 @@ export function checkAppendedBatch(batch: Uint8Array, base: number, maxBatchByte
     batch[16] !== BATCH_MAGIC ||
     int32At(batch, 8) + BATCH_LOG_OVERHEAD !== batch.length ||
     ((batch[22] ?? 0) & 7) >= CODECS.length ||
-    !Number.isSafeInteger(int64At(batch, 27)) ||
-    !Number.isSafeInteger(int64At(batch, 35)) ||
-    !Number.isSafeInteger(int64At(batch, 43))
+    !isSafeAt(batch, 27) ||
+    !isSafeAt(batch, 35) ||
+    !isSafeAt(batch, 43)
   ) {
     const header = checkShape(batch);
     throw new StorageError(
@@ -84,6 +84,10 @@ export function checkAppendedBatch(batch: Uint8Array, base: number, maxBatchByte
   if (found !== base)
     throw new StorageError('BATCH_INVALID', `A batch has offset ${found}, but ${base} is next: offsets are dense`);
   return base + lastOffsetDelta + 1;
+}
+
+function isSafeAt(batch: Uint8Array, at: number): boolean {
+  return Math.abs(int64Of(int32At(batch, at), int32At(batch, at + 4))) <= Number.MAX_SAFE_INTEGER;
 }
 
 export function invalid(message: string, hint?: string): StorageError {

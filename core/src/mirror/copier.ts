@@ -4,6 +4,7 @@ import { timeToStore } from '../deletion-clock.ts';
 import { StorageError } from '../errors.ts';
 import { checkOffset } from '../guard/arguments.ts';
 import { AppendEntry } from '../shard/append-entry.ts';
+import { AppendPromise } from '../shard/append-listener.ts';
 import type { LogParts } from '../shard/log-parts.ts';
 import { maxBatchBytesOf } from '../topics/tiers.ts';
 import { type BegunTransaction, MAX_ABORTED } from '../transactions/aborted.ts';
@@ -159,7 +160,8 @@ export class Copier {
   #append(piece: readonly CopiedBatch[]): Promise<unknown> {
     const { log } = this.#parts;
     log.checkAdmission();
-    const result = log.enqueue(AppendEntry.ofCopies(piece, log.environment.clock.monotonic()));
+    const result = new AppendPromise();
+    log.enqueue(AppendEntry.ofCopies(piece, result, log.environment.clock.monotonic()));
     this.#queuedEnd = endOf(piece);
     const aborts = piece.filter(({ isAbort }) => isAbort).length;
     this.#abortsInFlight += aborts;
@@ -168,8 +170,8 @@ export class Copier {
       // the dispatcher does not report an append that times out or is refused before it is sent
       this.#parts.state.notifyChange();
     };
-    result.then(settled, settled);
-    return result;
+    result.promise.then(settled, settled);
+    return result.promise;
   }
 
   async #ingest(copy: Copy): Promise<void> {

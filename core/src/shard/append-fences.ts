@@ -45,7 +45,7 @@ export class AppendFences {
 
   /** The error is retryable, since the deletion may still fail. */
   refusal(topicId: string): StorageError | undefined {
-    const holders = this.#until.get(topicId);
+    const holders = this.#until.size === 0 ? undefined : this.#until.get(topicId);
     if (holders === undefined || Math.max(...holders.values()) <= this.#clock.monotonic()) return this.permanent;
     return new StorageError(
       'NODE_DOWN',

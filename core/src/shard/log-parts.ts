@@ -1,4 +1,4 @@
-import type { AppendResult, TransactionEnd } from '../adapter.ts';
+import type { TransactionEnd } from '../adapter.ts';
 import type { StorageError } from '../errors.ts';
 import type { WaitSet } from '../wait/waiter.ts';
 import type { AppendEntry } from './append-entry.ts';
@@ -26,7 +26,7 @@ export interface PhaseHost extends LogView {
   readonly waiters: WaitSet;
   ownAndRecover(): Promise<void>;
   checkAdmission(): void;
-  enqueue(entry: AppendEntry): Promise<AppendResult>;
+  enqueue(entry: AppendEntry): void;
   endTransaction(end: TransactionEnd): Promise<void>;
   requestRound(): void;
   refusal(): StorageError | undefined;

@@ -1,3 +1,4 @@
+import { type OriginalMethods, originalMethodsOf } from '../engine/built-in-writer.ts';
 import type { SegmentWriter } from '../engine.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import type { Clock } from '../world.ts';
@@ -22,6 +23,7 @@ const MAX_PREPARED = 64;
 export class OpenSegment {
   readonly row: SegmentRow;
   readonly writer: SegmentWriter;
+  readonly originals: OriginalMethods | undefined;
   readonly instance: EngineInstance;
   /** Covers committed batches only. */
   readonly stats: SegmentStats;
@@ -51,6 +53,7 @@ export class OpenSegment {
     this.stats = stats;
     this.row = row;
     this.writer = writer;
+    this.originals = originalMethodsOf(writer);
     this.instance = instance;
     this.openedAt = clock.monotonic();
     this.checkpoints = new Checkpoints(row.id, writer, clock);

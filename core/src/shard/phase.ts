@@ -12,7 +12,7 @@ export type Phase = 'new' | 'loading' | 'idle' | 'acquiring' | 'ready' | 'rollin
 
 export class LogState {
   #phase: Phase = 'new';
-  readonly #changed = new Condition();
+  #changed: Condition | undefined;
 
   get phase(): Phase {
     return this.#phase;
@@ -28,10 +28,12 @@ export class LogState {
 
   /** Resolves when a phase has ended or an append has settled. */
   changed(): Promise<void> {
+    this.#changed ??= new Condition();
     return this.#changed.wait();
   }
 
   notifyChange(): void {
-    this.#changed.notifyAll();
+    this.#changed?.notifyAll();
+    this.#changed = undefined;
   }
 }

@@ -5,7 +5,7 @@ import { MAX_OPEN_TRANSACTIONS } from './open.ts';
 
 /** Checks a producer's new batch against the shard's transaction state. @throws TRANSACTION_STATE, BACKPRESSURE */
 export function checkTransaction(
-  header: BatchHeader,
+  header: Pick<BatchHeader, 'producerId' | 'attributes'>,
   transaction: number | undefined,
   { producers, transactions }: ShardState,
   shard: { readonly where: string },

@@ -26,7 +26,7 @@ export class OpenTransactions {
 
   /** The first offset of the oldest open transaction. Readers of committed records stop there. */
   get oldest(): number | undefined {
-    return this.#open?.values().next().value?.first;
+    return this.size === 0 ? undefined : this.#open?.values().next().value?.first;
   }
 
   /** How long this process has known of the oldest open transaction. */

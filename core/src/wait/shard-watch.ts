@@ -10,12 +10,18 @@ import { Waiter, WaitSet } from './waiter.ts';
 export class ShardWatch<Item> {
   readonly #waiters = new WaitSet();
   #deadlines: Deadlines | undefined;
-  #woken: WatchEntry<Item>[] = [];
+  /** The array is reused, since a busy reader fills it for each request. */
+  readonly #woken: (WatchEntry<Item> | undefined)[] = [];
+  #wokenCount = 0;
   #watched = 0;
 
   /** Whether nothing is watched or woken. */
   get isEmpty(): boolean {
-    return this.#watched === 0 && this.#woken.length === 0;
+    return this.#watched === 0 && this.#wokenCount === 0;
+  }
+
+  get hasWatched(): boolean {
+    return this.#watched > 0;
   }
 
   /** Wakes the entry once, when the shard's offsets change or it stops. The caller has just seen it idle. */
@@ -39,24 +45,36 @@ export class ShardWatch<Item> {
     if (entry.isWoken) return;
     this.remove(entry);
     entry.isWoken = true;
-    this.#woken.push(entry);
+    this.#woken[this.#wokenCount++] = entry;
     this.#waiters.wake();
   }
 
   /** The woken items, in the order in which they woke. They are no longer watched. */
   take(): Item[] {
-    const items: Item[] = [];
-    for (const entry of this.#woken) {
-      if (entry.isWoken) items.push(entry.item);
-      entry.isWoken = false;
-    }
-    this.#woken = [];
+    const items = new Array<Item>(this.#wokenCount);
+    const count = this.clear(items);
+    if (count < items.length) items.length = count;
     return items;
+  }
+
+  /** Like {@link take}, for a caller that needs no items or has an array for them. @returns their number */
+  clear(items?: Item[]): number {
+    let count = 0;
+    for (let at = 0; at < this.#wokenCount; at++) {
+      const entry = this.#woken[at];
+      this.#woken[at] = undefined;
+      if (!entry?.isWoken) continue;
+      entry.isWoken = false;
+      if (items !== undefined) items[count] = entry.item;
+      count++;
+    }
+    this.#wokenCount = 0;
+    return count;
   }
 
   /** Ends when an entry is woken, the time is over or the signal aborts. The watch must not be empty. */
   wait(maxWaitMs: number, signal: AbortSignal): Promise<void> {
-    if (this.#woken.length > 0 || this.#deadlines === undefined) return Promise.resolve();
+    if (this.#wokenCount > 0 || this.#deadlines === undefined) return Promise.resolve();
     return new Waiter([this.#waiters], this.#deadlines, maxWaitMs, signal).done;
   }
 }
@@ -66,14 +84,14 @@ export class WatchEntry<Item> implements Expiring {
   readonly item: Item;
   waitsIn: WaitSet | undefined;
   isWoken = false;
-  readonly #watch: ShardWatch<Item>;
+  readonly watch: ShardWatch<Item>;
 
   constructor(watch: ShardWatch<Item>, item: Item) {
-    this.#watch = watch;
+    this.watch = watch;
     this.item = item;
   }
 
   expire(): void {
-    this.#watch.wake(this);
+    this.watch.wake(this);
   }
 }

@@ -2,20 +2,24 @@ import type { Deadlines, Expiring } from './deadlines.ts';
 
 /** The waiters of one shard. */
 export class WaitSet {
-  readonly #waiters = new Set<Expiring>();
+  /** Most shards have at most one waiter, and a Set reallocates as they come and go. */
+  #first: Expiring | undefined;
+  #others: Set<Expiring> | undefined;
 
   add(waiter: Expiring): void {
-    this.#waiters.add(waiter);
+    if (this.#first === undefined && !this.#others?.size) this.#first = waiter;
+    else if (waiter !== this.#first) this.#others = (this.#others ?? new Set()).add(waiter);
   }
 
   delete(waiter: Expiring): void {
-    this.#waiters.delete(waiter);
+    if (waiter === this.#first) this.#first = undefined;
+    else this.#others?.delete(waiter);
   }
 
   /** Wakes all waiters. Each checks for itself whether it has new data. */
   wake(): void {
-    if (this.#waiters.size === 0) return;
-    for (const waiter of [...this.#waiters]) waiter.expire();
+    this.#first?.expire();
+    if (this.#others?.size) for (const waiter of this.#others) waiter.expire();
   }
 }
 

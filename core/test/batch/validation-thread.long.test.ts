@@ -1,6 +1,6 @@
 import { Worker } from 'node:worker_threads';
 import { CODECS, type Codec, encodeBatch, validateRecords } from '@robustmq/core';
-import { ValidationThread, validateRecordTimes } from '@robustmq/core/internal';
+import { peekRecordTimes, ValidationThread, validateRecordTimes } from '@robustmq/core/internal';
 import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
@@ -36,10 +36,12 @@ it.each(CODECS)('%s batches get the same verdict in reused memory as in new memo
     const batch = batchOf(codec, bytes, Buffer.alloc(bytes, 'some text'));
     const expected = bytes < 800_000 || codec === 'none' ? { min: bytes, max: bytes + 2 } : expect.any(String);
     expect(verdictOf(validateRecordTimes, batch)).toEqual(expected);
+    expect(verdictOf(peekRecordTimes, batch)).toEqual(expected);
     for (let i = 0; i < 10; i++) {
       const damaged = Buffer.from(batch);
       damaged[61 + Math.floor(random.next() * (batch.length - 61))] = Math.floor(random.next() * 256);
-      expect(verdictOf(validateRecordTimes, damaged)).toEqual(verdictOf(validateRecords, damaged));
+      for (const validate of [validateRecordTimes, peekRecordTimes])
+        expect(verdictOf(validate, damaged)).toEqual(verdictOf(validateRecords, damaged));
     }
   }
 });

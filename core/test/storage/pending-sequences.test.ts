@@ -9,7 +9,7 @@ const header = (sequence) => readHeader(batch(['a'], { id: 7, epoch: 0, sequence
 it("a producer's refused batch blocks its later batches only until the refused batch turns out to be stored", () => {
   const [pending, committed] = [new PendingSequences(), new Producers()];
   // the batch was resent and abandoned while the first attempt's outcome was unknown
-  pending.expectRetry({ headers: [header(0)] });
+  pending.expectRetry(header(0));
   expect(() => pending.check(header(1), committed)).toThrow(/comes first/);
   committed.apply(header(0), 0);
   expect(pending.check(header(0), committed)).toMatchObject({ kind: 'duplicate' });

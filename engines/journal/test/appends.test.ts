@@ -38,6 +38,8 @@ function connectToReplica() {
   return { peer, clock, append };
 }
 
+const NO_LISTENER = { written() {}, failed() {} };
+
 describe('Appends to copies on the same node', () => {
   test('share a request, and each gets its own result', async () => {
     const { peer, append } = connectToReplica();
@@ -114,7 +116,7 @@ describe('A large batch', () => {
     slow.peer.disk = disk.promise;
     const window = new AppendWindow();
     const batch = batchAt(1, BYTES);
-    void window.add({ batches: [batch], base: 1, next: 2, bytes: batch.length });
+    window.add({ batches: [batch], base: 1, next: 2, bytes: batch.length }, NO_LISTENER);
     const [first, late] = [fast, slow].map(({ append }) => append('a', window.from(1)[0]));
     await first;
     window.settle(2, 2);
@@ -146,7 +148,7 @@ describe('A large batch', () => {
   test('stays intact while it is retained for a replica that has not been sent it', async () => {
     const window = new AppendWindow();
     const batch = batchAt(1, BYTES);
-    void window.add({ batches: [batch], base: 1, next: 2, bytes: batch.length });
+    window.add({ batches: [batch], base: 1, next: 2, bytes: batch.length }, NO_LISTENER);
     await connectToReplica().append('a', window.from(1)[0]);
     window.settle(2, 1);
     batch.fill(0);
@@ -164,7 +166,7 @@ describe('Data acknowledged before a replica received it', () => {
     const window = new AppendWindow();
     const all = [0, 1, 2, 3, 4, 5].map((at) => batchAt(at, valueBytes));
     for (const base of [0, 2, 4])
-      void window.add({ batches: all.slice(base, base + 2), base, next: base + 2, bytes: 2 * all[0].length });
+      window.add({ batches: all.slice(base, base + 2), base, next: base + 2, bytes: 2 * all[0].length }, NO_LISTENER);
     return { window, all };
   }
 

@@ -3,15 +3,19 @@ import {
   type SegmentOffsets,
   type SegmentRead,
   type SegmentState,
-  type SegmentWriter,
   StorageError,
 } from '@robustmq/core';
+import { type BuiltInWriter, registerBuiltIn, type WriteListener } from '@robustmq/core/internal';
 import type { Budget } from './budget.ts';
 import { MemoryReader } from './memory-reader.ts';
 import type { Segment } from './segment.ts';
 
 /** Applies each append synchronously, so no append is ever in flight. */
-export class MemoryWriter implements SegmentWriter {
+export class MemoryWriter implements BuiltInWriter {
+  static {
+    registerBuiltIn(MemoryWriter);
+  }
+
   readonly #id: string;
   readonly #segment: Segment;
   readonly #budget: Budget;
@@ -34,10 +38,26 @@ export class MemoryWriter implements SegmentWriter {
   }
 
   async append(batches: readonly Uint8Array[], options: { readonly base: number }): Promise<{ readonly next: number }> {
+    return { next: this.#put(batches, options.base) };
+  }
+
+  submit(batches: readonly Uint8Array[], base: number, listener: WriteListener): void {
+    let next: number;
+    try {
+      next = this.#put(batches, base);
+    } catch (error) {
+      listener.failed(error);
+      return;
+    }
+    listener.written(next);
+  }
+
+  /** @returns the new end */
+  #put(batches: readonly Uint8Array[], base: number): number {
     const segment = this.#segment;
     if (this.#fenced !== undefined) throw this.#fenced;
     if (segment.sealed) throw new StorageError('SEGMENT_SEALED', 'The segment is sealed', { where: this.#id });
-    if (options.base !== segment.end)
+    if (base !== segment.end)
       throw new StorageError('OFFSET_MISMATCH', `Expected offset ${segment.end}`, { where: this.#id });
     const bytes = sizeOf(batches);
     // an empty segment accepts any size, or a large append would roll segments forever
@@ -51,7 +71,7 @@ export class MemoryWriter implements SegmentWriter {
       );
     if (!this.#budget.hasCapacity(bytes)) throw this.#budget.full(this.#id);
     for (const batch of batches) segment.put(batch);
-    return { next: segment.end };
+    return segment.end;
   }
 
   ready(bytes: number): Promise<void> | undefined {
@@ -86,6 +106,13 @@ export class MemoryWriter implements SegmentWriter {
 
   read(from: number, options: { readonly maxBytes: number }): Promise<SegmentRead> {
     return this.#reader.read(from, options);
+  }
+
+  readRecent(from: number, maxBytes: number): SegmentRead | undefined {
+    const segment = this.#segment;
+    const read = segment.dropped ? undefined : segment.read(from, maxBytes);
+    // the rest is in the next slab, and may fit too
+    return read?.next === segment.end ? read : undefined;
   }
 
   offsetForTimestamp(timestamp: number): Promise<number | undefined> {

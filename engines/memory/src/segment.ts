@@ -1,11 +1,11 @@
 import {
   headerDigest,
-  readHeader,
   type SegmentCheckpoint,
   type SegmentOffsets,
   type SegmentRead,
   StorageError,
 } from '@robustmq/core';
+import { peekHeader } from '@robustmq/core/internal';
 import type { Budget } from './budget.ts';
 import { lastIndexWhere, Slab } from './slab.ts';
 
@@ -46,7 +46,7 @@ export class Segment {
 
   /** Adds one whole batch. The caller has already checked the budget. */
   put(batch: Uint8Array): void {
-    const header = readHeader(batch);
+    const header = peekHeader(batch);
     const slab = this.#slabFor(batch.length, header.baseOffset);
     slab.put(batch, header);
     this.bytes += batch.length;

@@ -478,3 +478,38 @@ describe('an externally modified file', () => {
     expect(await log.offsetForTimestamp(1001 + BASE)).toBe(BASE + 1);
   });
 });
+
+describe('recent data', () => {
+  test.each(SEEDS)('is what an ordinary read returns, and stays intact after write-back: seed %i', async (seed) => {
+    const random = new SeededRandom(seed);
+    const pick = (below) => Math.floor(random.next() * below);
+    const cache = {
+      with: (_path, _create, use) =>
+        use({ read: async (into, at, length, position) => file.copy(into, at, position, position + length) }),
+    };
+    const logs = [0, 1].map(
+      () => new SegmentLog('a', paths, cache, { base: BASE, end: BASE, bytes: 0, index: new SparseIndex(INTERVAL) }),
+    );
+    const [log, reference] = logs;
+    const kept = [];
+    let file = Buffer.alloc(0);
+    for (let step = 0; step < 600; step++) {
+      const count = 1 + pick(3);
+      const bytes = batch(log.end, pick(10) === 0 ? pick(40_000) : pick(600), count, step);
+      const next = log.end + count;
+      for (const one of logs) one.commit([bytes], next);
+      if (pick(15) === 0) {
+        file = Buffer.concat([file, log.tail.oldest(Buffer.alloc(20_000)).bytes]);
+        log.tail.written();
+      }
+      const [from, maxBytes] = [Math.max(BASE, next - 1 - pick(40)), [1, 5000, 1 << 20][pick(3)]];
+      const recent = log.readRecent(from, maxBytes, Buffer.allocUnsafe);
+      if (recent !== undefined) kept.push([recent, await reference.read(from, maxBytes)]);
+    }
+    expect(kept.length).toBeGreaterThan(150);
+    for (const [recent, expected] of kept) {
+      expect(recent.next).toBe(expected.next);
+      expect(recent.bytes.equals(expected.bytes)).toBe(true);
+    }
+  });
+});

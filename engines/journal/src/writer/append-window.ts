@@ -1,5 +1,5 @@
 import type { StorageError } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal';
+import { Condition, type WriteListener } from '@robustmq/core/internal';
 import { WINDOW_BYTES } from '../limits.ts';
 import { holdBatch, isWorthSharing, releaseBatch } from '../replica/held-batches.ts';
 
@@ -7,8 +7,6 @@ import { holdBatch, isWorthSharing, releaseBatch } from '../replica/held-batches
 const GROUP_BYTES = 1024 * 1024;
 /** Acknowledged bytes retained for a lagging replica. Anything older is read back from a copy. */
 const MAX_RETAINED_BYTES = 2 * GROUP_BYTES;
-
-type Appended = { readonly next: number };
 
 interface Append {
   readonly batches: readonly Uint8Array[];
@@ -21,8 +19,7 @@ interface PendingAppend extends Append {
   batches: readonly Uint8Array[];
   /** Whether `batches` are the window's own copies. */
   isHeld: boolean;
-  readonly resolve: (appended: Appended) => void;
-  readonly reject: (error: StorageError) => void;
+  readonly listener: WriteListener;
 }
 
 /**
@@ -42,11 +39,9 @@ export class AppendWindow {
     return this.#bytes === 0 || this.#bytes + bytes <= WINDOW_BYTES;
   }
 
-  add({ batches, base, next, bytes }: Append): Promise<Appended> {
+  add({ batches, base, next, bytes }: Append, listener: WriteListener): void {
     this.#bytes += bytes;
-    return new Promise(
-      (resolve, reject) => void this.#waiting.push({ batches, base, next, bytes, isHeld: false, resolve, reject }),
-    );
+    this.#waiting.push({ batches, base, next, bytes, isHeld: false, listener });
   }
 
   /**
@@ -58,14 +53,14 @@ export class AppendWindow {
     let settled: number | undefined;
     let count = 0;
     for (const append of this.#waiting) {
-      const { base, next, bytes, resolve } = append;
+      const { base, next, bytes, listener } = append;
       if (next > end) break;
       if (base === sent || this.#retained.length > 0) this.#retain(append);
       else release(append);
       count++;
       this.#bytes -= bytes;
       settled = next;
-      resolve({ next });
+      listener.written(next);
     }
     if (count > 0) {
       this.#waiting.splice(0, count);
@@ -81,7 +76,7 @@ export class AppendWindow {
     this.#release(Number.POSITIVE_INFINITY);
     for (const append of failed) {
       release(append);
-      append.reject(error);
+      append.listener.failed(error);
     }
     this.#settled.notifyAll();
   }

@@ -9,10 +9,19 @@ import {
   type SegmentRead,
   type SegmentReader,
   type SegmentState,
-  type SegmentWriter,
   type StorageCode,
   StorageError,
 } from '@robustmq/core';
+import {
+  type Allocate,
+  type BuiltInWriter,
+  hasOwnRead,
+  type OriginalMethods,
+  originalMethodsOf,
+  registerBuiltIn,
+  type WriteListener,
+  WritePromise,
+} from '@robustmq/core/internal';
 import type { CopyWriter } from '@robustmq/engine-segment-store';
 import type { Members } from '../members.ts';
 import { batchesBelow, nextOf, splitBatches } from '../replica/batches.ts';
@@ -46,11 +55,16 @@ export interface JournalWriterOptions {
 }
 
 /** Writes a segment to its replicas. An append is acknowledged once a quorum has synced it and all earlier appends. */
-export class JournalWriter implements SegmentWriter {
+export class JournalWriter implements BuiltInWriter {
+  static {
+    registerBuiltIn(JournalWriter);
+  }
+
   readonly checkpointDelayMs: number = CHECKPOINT_DELAY_MS;
   readonly #options: JournalWriterOptions;
   readonly #ensemble: Ensemble;
   readonly #local: LocalCopy;
+  readonly #originals: OriginalMethods | undefined;
   readonly #window = new AppendWindow();
   #failure: StorageError | undefined;
   #sealing: Promise<{ readonly end: number }> | undefined;
@@ -83,6 +97,7 @@ export class JournalWriter implements SegmentWriter {
       ended: (error) => this.fail(error),
     });
     this.#local = options.local ?? new RemoteCopy(members, this.#ensemble, options.damaged);
+    this.#originals = originalMethodsOf(this.#local);
   }
 
   /** The segment's current row. */
@@ -94,9 +109,19 @@ export class JournalWriter implements SegmentWriter {
     batches: readonly Uint8Array[],
     { base }: { readonly base: number; readonly signal?: AbortSignal },
   ): Promise<{ readonly next: number }> {
-    if (this.#isRolling())
-      return Promise.reject(this.#error('SEGMENT_MUST_ROLL', 'The segment must be rolled to change its replicas'));
-    if (this.#isStopped()) return Promise.reject(this.#stoppedError());
+    const result = new WritePromise();
+    this.submit(batches, base, result);
+    return result.promise;
+  }
+
+  submit(batches: readonly Uint8Array[], base: number, listener: WriteListener): void {
+    const refusal = this.#accept(batches, base, listener);
+    if (refusal !== undefined) listener.failed(refusal);
+  }
+
+  #accept(batches: readonly Uint8Array[], base: number, listener: WriteListener): StorageError | undefined {
+    if (this.#isRolling()) return this.#error('SEGMENT_MUST_ROLL', 'The segment must be rolled to change its replicas');
+    if (this.#isStopped()) return this.#stoppedError();
     let bytes = 0;
     let next = base;
     for (const batch of batches) {
@@ -104,11 +129,11 @@ export class JournalWriter implements SegmentWriter {
       next = nextOf(batch);
     }
     if (!this.#window.hasCapacity(bytes))
-      return Promise.reject(this.#error('BACKPRESSURE', `No credit for ${bytes} bytes: wait for ready()`));
+      return this.#error('BACKPRESSURE', `No credit for ${bytes} bytes: wait for ready()`);
     // an append rejected locally must not reach any other replica, because its offsets will be reused
     const taken = this.#local.take(batches, base);
-    if (!(taken instanceof Promise)) return Promise.reject(taken);
-    const appended = this.#window.add({ batches, base, next, bytes });
+    if (!(taken instanceof Promise)) return taken;
+    this.#window.add({ batches, base, next, bytes }, listener);
     this.#ensemble.end = next;
     this.#ensemble.wake();
     taken.then(
@@ -118,7 +143,7 @@ export class JournalWriter implements SegmentWriter {
       },
       (error: StorageError) => this.fail(error),
     );
-    return appended;
+    return undefined;
   }
 
   ready(bytes: number): Promise<void> | undefined {
@@ -155,6 +180,13 @@ export class JournalWriter implements SegmentWriter {
     const { committed } = this.#ensemble;
     if (at >= committed) return { bytes: new Uint8Array(0), next: committed };
     return batchesBelow(await (this.#reader ?? this.#local).read(at, options), committed);
+  }
+
+  readRecent(from: number, maxBytes: number, allocate: Allocate): SegmentRead | undefined {
+    const local = this.#local;
+    if (this.#isSealed || !hasOwnRead(local, this.#originals)) return undefined;
+    const read = local.readRecent(from, maxBytes, allocate);
+    return read && batchesBelow(read, this.#ensemble.committed);
   }
 
   async offsetForTimestamp(timestamp: number): Promise<number | undefined> {

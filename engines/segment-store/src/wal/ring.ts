@@ -3,7 +3,7 @@ import { CONTROL, CONTROL_INTS } from './channel.ts';
 /** Publish early at this many bytes, so that the worker writes while the main thread is still filling the ring. */
 const EARLY_PUBLISH_BYTES = 24 * 1024;
 /** From this size on, a faster copy outweighs the cost of a call into native code. */
-const NATIVE_COPY_BYTES = 1024;
+const NATIVE_COPY_BYTES = 160;
 /** Past this offset, an empty ring returns to its start, so that a light load makes little of its memory resident. */
 const REWIND_BYTES = 256 * 1024;
 

@@ -1,7 +1,7 @@
 import { crc32c } from '@node-rs/crc32';
 import type { Clock, StorageError, Timer } from '@robustmq/core';
 import { crc32cSmall } from '@robustmq/core/crc32c';
-import { Condition } from '@robustmq/core/internal';
+import { Condition, LinkedQueue } from '@robustmq/core/internal';
 import type { FromWorker } from './channel.ts';
 import type { FilePreparer } from './file-preparer.ts';
 import { BATCH_HEAD_BYTES, entryBytes, HeaderWriter, KIND } from './frames.ts';
@@ -15,6 +15,7 @@ import type { WalWorker } from './wal-worker.ts';
 export interface Pending {
   /** End position of its entry in the log. */
   end: number;
+  behind: Pending | undefined;
   durable(): void;
   failed(error: StorageError): void;
 }
@@ -66,8 +67,7 @@ export class Wal {
   readonly #ring: Ring;
   readonly #header = new HeaderWriter();
   readonly #ready: ReadyQueue;
-  #pending: Pending[] = [];
-  #head = 0;
+  readonly #pending = new LinkedQueue<Pending>();
   #position: number;
   #durable: WalPlace;
   /** The worker's last observed progress. Entries below #durable have also been settled. */
@@ -180,6 +180,7 @@ export class Wal {
       this.#ring.write(body);
       this.#finish(body.length, {
         end: 0,
+        behind: undefined,
         durable: () => {
           onDurable();
           resolve();
@@ -200,15 +201,15 @@ export class Wal {
   }
 
   #settled(): Promise<void> {
-    if (this.#head === this.#pending.length) return Promise.resolve();
+    if (this.#pending.size === 0) return Promise.resolve();
     return this.#idle.wait();
   }
 
   /** Resolves when all entries currently in flight have succeeded or failed. */
   settledSoFar(): Promise<void> {
-    if (this.#head === this.#pending.length) return Promise.resolve();
+    if (this.#pending.size === 0) return Promise.resolve();
     return new Promise((resolve) => {
-      this.#pending.push({ end: this.#position, durable: resolve, failed: () => resolve() });
+      this.#pending.push({ end: this.#position, behind: undefined, durable: resolve, failed: () => resolve() });
     });
   }
 
@@ -349,7 +350,7 @@ export class Wal {
     this.#isDiskFull = false;
     this.#failuresInARow = 0;
     this.#ring.consumed(this.#position - settled);
-    this.#compact();
+    this.#notifyIfIdle();
     this.#ready.wake();
     this.#armMark();
     this.#prepare();
@@ -373,28 +374,18 @@ export class Wal {
    * @returns the position up to which everything has settled: `end`, or less if there were more than `limit` entries
    */
   #settle(end: number, limit: number): number {
-    let count = 0;
-    for (
-      let next = this.#pending[this.#head];
-      next !== undefined && next.end <= end;
-      next = this.#pending[this.#head]
-    ) {
-      if (count++ === limit) return this.#pending[this.#head - 1]?.end ?? end;
-      this.#head++;
+    let [count, settled] = [0, end];
+    for (let next = this.#pending.first; next !== undefined && next.end <= end; next = this.#pending.first) {
+      if (count++ === limit) return settled;
+      settled = next.end;
+      this.#pending.shift();
       next.durable();
     }
     return end;
   }
 
-  #compact(): void {
-    if (this.#head === this.#pending.length) {
-      this.#pending = [];
-      this.#head = 0;
-      this.#idle.notifyAll();
-    } else if (this.#head > 4096 && this.#head * 2 > this.#pending.length) {
-      this.#pending = this.#pending.slice(this.#head);
-      this.#head = 0;
-    }
+  #notifyIfIdle(): void {
+    if (this.#pending.size === 0) this.#idle.notifyAll();
   }
 
   /** Fails everything in flight; durable entries are unaffected. The log continues in a fresh file. */
@@ -417,20 +408,19 @@ export class Wal {
     if (this.#dead === undefined) this.#grant();
     for (const pending of failed) pending.failed(error);
     this.#ready.fail(error);
-    this.#compact();
+    this.#notifyIfIdle();
   }
 
   #failAll(error: StorageError): void {
     this.#catchUp();
     for (const pending of this.#takePending()) pending.failed(error);
     this.#ready.fail(error);
-    this.#compact();
+    this.#notifyIfIdle();
   }
 
   #takePending(): Pending[] {
-    const taken = this.#pending.slice(this.#head);
-    this.#pending = [];
-    this.#head = 0;
+    const taken = this.#pending.toArray();
+    while (this.#pending.size > 0) this.#pending.shift();
     return taken;
   }
 
