@@ -1,7 +1,7 @@
 import type { ClientLog } from '@robustmq/broker-common';
 import { TimeBudget } from '@robustmq/broker-common/internal';
 import { describeError, RobustError, type Timer } from '@robustmq/core';
-import { type Receiver, SlowAppendTimer } from '@robustmq/core/internal';
+import { LinkedQueue, type Receiver, SlowAppendTimer } from '@robustmq/core/internal';
 import type { Identity } from './access/identity.ts';
 import type { ApiRegistry } from './api/registry.ts';
 import { KafkaProtocolError, malformed } from './errors.ts';
@@ -21,9 +21,9 @@ import { ShareSessions } from './share/share-session.ts';
 export interface ConnectionPort {
   /**
    * Sends the parts during this event loop turn. `heldBytes` are released from the output account once they are
-   * written.
+   * written. `isLast`: no other response can follow in this turn, so there is nothing to wait for.
    */
-  write(parts: readonly Uint8Array[], heldBytes: number): void;
+  write(parts: readonly Uint8Array[], heldBytes: number, isLast: boolean): void;
   /** Pauses or resumes reading from the socket. */
   setReading(reading: boolean): void;
   /** Closes the connection, after sending pending writes if `flush` is set. */
@@ -70,6 +70,7 @@ const EXTRA_REQUESTS_MEMORY = 0.5;
 const REQUEST_OVERHEAD_BYTES = 8192;
 
 const NO_FRAME = Buffer.alloc(0);
+const NO_PARTS: readonly Uint8Array[] = [];
 
 /** The shared services plus the API handlers. */
 export interface ConnectionServices extends Services {
@@ -90,7 +91,7 @@ export class Connection implements Receiver {
   readonly #frames: Frames;
   readonly #budget: TimeBudget;
   readonly #order: RequestOrder;
-  #slots: Slot[] = [];
+  readonly #slots = new LinkedQueue<Slot>();
   /** The slots with a Produce request that is not done. */
   #pendingProduces = 0;
   #cheapRequests = 0;
@@ -164,7 +165,7 @@ export class Connection implements Receiver {
   }
 
   get inFlight(): number {
-    return this.#slots.length;
+    return this.#slots.size;
   }
 
   receive(chunk: Buffer, isBorrowed = false): void {
@@ -214,10 +215,10 @@ export class Connection implements Receiver {
    * behind them. If they do not finish soon, the connection is closed and the client retries elsewhere.
    */
   isolated(): void {
-    const newest = this.#slots.at(-1);
+    const newest = this.#slots.last;
     if (newest === undefined) return;
     this.#services.clock.timer(ISOLATED_GRACE_MS, () => {
-      if (this.#slots.includes(newest)) this.close('isolated');
+      if (this.#slots.toArray().includes(newest)) this.close('isolated');
     });
   }
 
@@ -246,7 +247,7 @@ export class Connection implements Receiver {
     const allowed = grace + this.#frames.availableBytes / MIN_BYTES_PER_MS;
     const expecting = this.#frames.partial && (this.#reading || (this.#outputFull && this.#admittedBytes > 0));
     if (expecting && now - this.#frameSince > allowed) this.close('stalled', 'a request did not arrive in time');
-    else if (now - this.#lastActive > idleTimeoutMs && (this.#slots.length === 0 || this.#outputFull))
+    else if (now - this.#lastActive > idleTimeoutMs && (this.#slots.size === 0 || this.#outputFull))
       this.close('idle', `idle for ${idleTimeoutMs} ms`);
   }
 
@@ -261,7 +262,7 @@ export class Connection implements Receiver {
     if (why !== undefined) this.#log.info({ why }, `closing a Kafka connection: ${reason}`);
     this.#abort?.abort();
     this.#services.memory.give(this.#admittedBytes);
-    for (const slot of this.#slots) if (slot.done) this.#services.output.release(slot.heldBytes);
+    for (const slot of this.#slots.toArray()) if (slot.done) this.#services.output.release(slot.heldBytes);
     this.#port.close(reason !== 'client' && reason !== 'error');
   }
 
@@ -272,9 +273,8 @@ export class Connection implements Receiver {
     this.#pumping = true;
     try {
       let needsMoreData = false;
-      const admit = (bytes: number, apiKey: number): boolean => this.#admit(bytes, apiKey);
       while (!this.#closed && !needsMoreData && this.#canStartRequest()) {
-        const frame = this.#frames.next(admit, this.#host.identity.expectsRawToken ? 1 : undefined);
+        const frame = this.#frames.next(this.#admit, this.#host.identity.expectsRawToken ? 1 : undefined);
         if (frame === 'full') break;
         if (frame === 'more') needsMoreData = true;
         else {
@@ -282,7 +282,7 @@ export class Connection implements Receiver {
           if (this.#frames.partial) this.#yieldToOthers(frame);
         }
       }
-      if (this.#remainingRequestsTimer !== undefined && needsMoreData && this.#slots.length === 0) this.close('client');
+      if (this.#remainingRequestsTimer !== undefined && needsMoreData && this.#slots.size === 0) this.close('client');
       // pause the socket only when part of the next request is buffered and cannot be processed
       if (!this.#closed) this.#setReading(needsMoreData || !this.#frames.partial);
     } catch (error) {
@@ -310,7 +310,7 @@ export class Connection implements Receiver {
       this.#heldBytes <= (this.#services.output.isFull ? 0 : this.#services.settings.maxOutputBytesPerConnection) &&
       !this.#waitsForMemory &&
       !this.#draining &&
-      this.#slots.length < (this.#services.settings.maxInFlightPerConnection || MAX_PRODUCE_REQUESTS)
+      this.#slots.size < (this.#services.settings.maxInFlightPerConnection || MAX_PRODUCE_REQUESTS)
     );
   }
 
@@ -319,8 +319,8 @@ export class Connection implements Receiver {
    * makes producers use up the request memory, other clients must still be able to fetch and query state.
    * @returns false if the request must wait, for memory or for earlier requests
    */
-  #admit(bytes: number, apiKey: number): boolean {
-    if (this.#slots.length >= MAX_UNACCOUNTED_REQUESTS && this.#services.settings.maxInFlightPerConnection === 0)
+  readonly #admit = (bytes: number, apiKey: number): boolean => {
+    if (this.#slots.size >= MAX_UNACCOUNTED_REQUESTS && this.#services.settings.maxInFlightPerConnection === 0)
       return apiKey === PRODUCE_KEY && this.#admitExtra(bytes + REQUEST_OVERHEAD_BYTES);
     if (apiKey !== PRODUCE_KEY && this.#order.hasDeferred) return false;
     if (apiKey !== PRODUCE_KEY && bytes <= ADMISSION_BYTES) return true;
@@ -332,14 +332,14 @@ export class Connection implements Receiver {
     }
     this.#admittedBytes = bytes;
     return true;
-  }
+  };
 
   /** A refused request is checked again when an earlier one completes. */
   #admitExtra(bytes: number): boolean {
     const { memory } = this.#services;
     if (this.#host.identity.principal === undefined || !this.#isStoreSlow()) return false;
     // a completed request that waits behind another has left the memory account, but still holds its response
-    if (this.#pendingProduces < this.#slots.length) return false;
+    if (this.#pendingProduces < this.#slots.size) return false;
     if (memory.used + bytes > EXTRA_REQUESTS_MEMORY * memory.limit || !memory.tryTake(bytes)) return false;
     this.#admittedBytes = bytes;
     return true;
@@ -371,16 +371,17 @@ export class Connection implements Receiver {
 
   #startRequest(frame: Buffer): void {
     this.#frameSince = this.#services.clock.monotonic();
-    if (this.#slots.length === 0) this.#progressAt = this.#frameSince;
+    if (this.#slots.size === 0) this.#progressAt = this.#frameSince;
     const slot: Slot = {
       frame,
       isProduce: isProduce(frame),
       isFree: false,
       done: false,
-      parts: [],
+      parts: NO_PARTS,
       requestBytes: this.#admittedBytes,
       records: 0,
       heldBytes: 0,
+      behind: undefined,
     };
     this.#admittedBytes = 0;
     this.#slots.push(slot);
@@ -407,27 +408,25 @@ export class Connection implements Receiver {
     slot.parts = parts;
     const { memory } = this.#services;
     if (slot.keptFor === undefined) memory.give(slot.requestBytes);
-    else void Promise.allSettled(slot.keptFor).then(() => memory.give(slot.requestBytes));
+    else void Promise.allSettled(slot.keptFor).then(memory.give.bind(memory, slot.requestBytes));
     if (slot.isFree) this.#services.frames.give(slot.frame);
     slot.frame = NO_FRAME;
     if (this.#closed) {
       this.#services.output.release(slot.heldBytes);
       return;
     }
-    let sent = 0;
-    for (const next of this.#slots) {
-      if (!next.done) break;
-      sent++;
+    for (let next = this.#slots.first; next?.done; next = this.#slots.first) {
+      this.#slots.shift();
       this.#heldBytes -= next.heldBytes;
-      if (next.parts.length > 0) this.#port.write(next.parts, next.heldBytes);
+      const isLast = this.#slots.size === 0 && !this.#frames.partial;
+      if (next.parts.length > 0) this.#port.write(next.parts, next.heldBytes, isLast);
     }
-    this.#slots = this.#slots.slice(sent);
     this.#finishDrain();
     this.#pump();
   }
 
   #finishDrain(): void {
-    if (this.#draining && this.#slots.length === 0) this.close('shutdown');
+    if (this.#draining && this.#slots.size === 0) this.close('shutdown');
   }
 
   #fail(error: unknown): void {

@@ -87,7 +87,7 @@ export class Frames {
   ): Buffer | 'more' | 'full' {
     if (this.#size === undefined) {
       if (this.#available < 4) return 'more';
-      this.#size = this.#check(this.#take(4).readInt32BE(), minBytes);
+      this.#size = this.#check(this.#takeInt32(), minBytes);
     }
     if (!this.#admitted) {
       if (this.#available < Math.min(this.#size, ADMISSION_BYTES)) return 'more';
@@ -150,13 +150,21 @@ export class Frames {
     );
   }
 
+  #takeInt32(): number {
+    const head = this.#chunks[0];
+    if (head === undefined || head.length <= 4) return this.#take(4).readInt32BE();
+    this.#available -= 4;
+    this.#chunks[0] = head.subarray(4);
+    return head.readInt32BE();
+  }
+
   #take(length: number): Buffer {
     this.#available -= length;
     const head = this.#chunks[0];
     if (head !== undefined && head.length >= length) {
       if (head.length === length) this.#chunks.shift();
       else this.#chunks[0] = head.subarray(length);
-      return head.subarray(0, length);
+      return head.length === length ? head : head.subarray(0, length);
     }
     const joined = Buffer.allocUnsafeSlow(length);
     let filled = 0;

@@ -105,6 +105,6 @@ function finishResponse(writer: Writer): readonly Uint8Array[] {
   const parts = writer.finish();
   const first = parts[0];
   // the size is written first, so its four bytes are in the first part
-  if (first !== undefined) new DataView(first.buffer, first.byteOffset).setInt32(0, length - 4);
+  if (first instanceof Buffer) first.writeInt32BE(length - 4);
   return parts;
 }

@@ -107,18 +107,24 @@ export class RequestDispatcher {
   #handle(pending: PendingRequest, request: Decoded<MessageTable>): void {
     const { api } = pending.entry;
     if (api.key === PRODUCE_KEY) this.wantsNoAcks = 'acks' in request && request.acks === 0;
-    const metrics = this.#services.metrics.api(api.name);
+    this.#services.metrics.api(api.name).requests.value++;
     const since = this.#services.clock.monotonic();
-    metrics.requests.value++;
-    const answered = (answer: Answer): void | Promise<void> => {
-      metrics.seconds.observe((this.#services.clock.monotonic() - since) / 1000);
-      const throttled = this.#throttled(pending, answer);
-      const synced = pending.hasAuditLines ? this.#services.authorizer.auditSynced?.() : undefined;
-      return synced ? synced.then(() => this.#answer(pending, throttled)) : this.#answer(pending, throttled);
-    };
     const answer = api.handle(request, pending);
-    const done = answer instanceof Promise ? answer.then(answered) : answered(answer);
-    if (done !== undefined) this.#closeOnFailure(pending.slot, done);
+    if (!(answer instanceof Promise)) this.#answered(pending, since, answer);
+    else answer.then(this.#answered.bind(this, pending, since), this.#failed.bind(this, pending.slot));
+  }
+
+  #answered(pending: PendingRequest, since: number, answer: Answer): void {
+    const { metrics, clock, authorizer } = this.#services;
+    try {
+      metrics.api(pending.entry.api.name).seconds.observe((clock.monotonic() - since) / 1000);
+      const throttled = this.#throttled(pending, answer);
+      const synced = pending.hasAuditLines ? authorizer.auditSynced?.() : undefined;
+      const done = synced ? synced.then(this.#answer.bind(this, pending, throttled)) : this.#answer(pending, throttled);
+      if (done !== undefined) this.#closeOnFailure(pending.slot, done);
+    } catch (error) {
+      this.#failed(pending.slot, error);
+    }
   }
 
   /** Reports the throttle time to a client that is over its quota, and pauses its requests for that long. */
@@ -144,9 +150,11 @@ export class RequestDispatcher {
 
   /** Closes the connection if building the response fails. */
   #closeOnFailure(slot: Slot, done: Promise<void>): void {
-    done.catch((error: unknown) => {
-      if (!slot.done) this.#outcomes.settle(slot, []);
-      this.#outcomes.fail(error);
-    });
+    done.catch((error: unknown) => this.#failed(slot, error));
+  }
+
+  #failed(slot: Slot, error: unknown): void {
+    if (!slot.done) this.#outcomes.settle(slot, []);
+    this.#outcomes.fail(error);
   }
 }

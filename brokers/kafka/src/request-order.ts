@@ -1,8 +1,13 @@
 import type { TimeBudget } from '@robustmq/broker-common/internal';
 
+export interface OrderedStep {
+  /** Must not throw. */
+  run(): void;
+}
+
 interface DeferredStep {
   isReady: boolean;
-  run(): void;
+  readonly step: OrderedStep;
 }
 
 /**
@@ -44,23 +49,23 @@ export class RequestOrder {
   }
 
   /** Runs `step` after `prepared` has settled and all earlier steps have run. */
-  inOrder<T>(prepared: Promise<unknown> | undefined, step: () => Promise<T>): Promise<T> {
-    if (prepared === undefined && !this.hasDeferred) return step();
-    return new Promise((resolve) => {
-      // the wrapper turns an exception into a rejection
-      const deferred = { isReady: prepared === undefined, run: () => resolve((async () => step())()) };
-      this.#deferred.push(deferred);
-      const onPrepared = (): void => {
-        deferred.isReady = true;
-        this.#advance();
-      };
-      prepared?.then(onPrepared, onPrepared);
-    });
+  inOrder(prepared: Promise<unknown> | undefined, step: OrderedStep): void {
+    if (prepared === undefined && !this.hasDeferred) step.run();
+    else this.#defer({ isReady: prepared === undefined, step }, prepared);
+  }
+
+  #defer(deferred: DeferredStep, prepared: Promise<unknown> | undefined): void {
+    this.#deferred.push(deferred);
+    const onPrepared = (): void => {
+      deferred.isReady = true;
+      this.#advance();
+    };
+    prepared?.then(onPrepared, onPrepared);
   }
 
   #advance(): void {
     while (this.#canRunStep()) {
-      this.#deferred.shift()?.run();
+      this.#deferred.shift()?.step.run();
       // many steps can become ready at once, and each may take milliseconds
       if (this.#canRunStep()) void this.#budget.betweenRequests()?.then(this.hold());
     }

@@ -210,3 +210,11 @@ it('an ordinary request is answered in the tick in which it arrived', async () =
   client.send(18, 0, {});
   expect(client.frames).toHaveLength(1);
 });
+
+it('a Produce request of large batches makes progress in each time slice, however short', async () => {
+  await storage.createTopic('t', { overrides: { shards: 3 } });
+  const partitionData = arrayOf(3, (index) => ({ index, records: [makeBatch({ payload: 40_000 })] }));
+  const request = { transactionalId: null, acks: -1, timeoutMs: 1000, topicData: [{ name: 't', partitionData }] };
+  const { responses } = await client.call(0, 7, request);
+  expect(responses).toMatchObject([{ partitionResponses: arrayOf(3, () => ({ errorCode: 0, baseOffset: 0 })) }]);
+});

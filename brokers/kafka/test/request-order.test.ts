@@ -7,12 +7,15 @@ it('slow steps that become ready at once run in order, and let other connections
   const order = new RequestOrder(new TimeBudget({ monotonic: () => now }), () => {});
   const ran: (number | 'other')[] = [];
   setImmediate(() => ran.push('other'));
-  const steps = [0, 1, 2, 3, 4].map((at) =>
-    order.inOrder(at === 0 ? Promise.resolve() : undefined, async () => {
+  const steps = [0, 1, 2, 3, 4].map((at) => {
+    const { promise, resolve } = Promise.withResolvers();
+    const run = () => {
       now += 5;
-      ran.push(at);
-    }),
-  );
+      resolve(ran.push(at));
+    };
+    order.inOrder(at === 0 ? Promise.resolve() : undefined, { run });
+    return promise;
+  });
   await Promise.all(steps);
   expect(ran).toEqual([0, 1, 'other', 2, 3, 4]);
 });

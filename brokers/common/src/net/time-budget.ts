@@ -1,7 +1,5 @@
 import { type Clock, Pace } from '@robustmq/core';
-
-/** A job that may be paused wherever it yields `undefined`, and must wait for each promise that it yields. */
-export type Steps<Result = void> = Generator<Promise<unknown> | undefined, Result>;
+import { runSteps, type Steps } from './steps.ts';
 
 /**
  * The time budget per tick. It is small because another client's request takes several ticks, and so is delayed by a
@@ -42,20 +40,7 @@ export class TimeBudget {
 
   /** Runs a job, synchronously if it never has to wait. */
   run<Result>(steps: Steps<Result>): Result | Promise<Result> {
-    for (let step = steps.next(); ; step = steps.next()) {
-      if (step.done === true) return step.value;
-      const wait = step.value ?? this.turn();
-      if (wait !== undefined) return this.#resume(steps, wait);
-    }
-  }
-
-  async #resume<Result>(steps: Steps<Result>, first: Promise<unknown>): Promise<Result> {
-    await first;
-    for (let step = steps.next(); ; step = steps.next()) {
-      if (step.done === true) return step.value;
-      const wait = step.value ?? this.turn();
-      if (wait !== undefined) await wait;
-    }
+    return runSteps(steps, this);
   }
 
   /**

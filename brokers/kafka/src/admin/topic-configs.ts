@@ -32,6 +32,26 @@ export function timestampLimitMs({ annotations }: Topic, side: 'before' | 'after
   return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
 }
 
+export type TimestampLimits = Readonly<Record<'before' | 'after', number>>;
+
+interface TimestampRules {
+  readonly isAppendTime: boolean;
+  readonly limitsMs: TimestampLimits | undefined;
+}
+
+/** A changed topic is a new object. */
+const timestampRules = new WeakMap<Topic, TimestampRules>();
+
+export function timestampRulesOf(topic: Topic): TimestampRules {
+  const known = timestampRules.get(topic);
+  if (known !== undefined) return known;
+  const [before, after] = [timestampLimitMs(topic, 'before'), timestampLimitMs(topic, 'after')];
+  const limitsMs = Math.min(before, after) < Number.POSITIVE_INFINITY ? { before, after } : undefined;
+  const rules = { isAppendTime: hasLogAppendTime(topic), limitsMs };
+  timestampRules.set(topic, rules);
+  return rules;
+}
+
 /** A value, or `null` for the default. */
 export interface ConfigChange {
   readonly name: string;

@@ -4,6 +4,7 @@ import type { RecentFetches } from '../fetch/recent-fetches.ts';
 import type { OffsetResets } from '../groups/offset-resets.ts';
 import type { InstanceMix } from '../instance-mix.ts';
 import type { RecentFailures } from '../produce/recent-failures.ts';
+import type { OrderedStep } from '../request-order.ts';
 import type { ApiSchema, MessageTable, RequestOf, ResponseOf } from '../schema/table.ts';
 import type { Endpoint, Services } from '../services.ts';
 import type { ShareSessions } from '../share/share-session.ts';
@@ -45,7 +46,7 @@ export interface RequestContext {
    * For Produce only: runs `step` in request order, once `prepared` has settled. Later Produce requests start in the
    * meantime, and all other requests wait.
    */
-  inOrder<T>(prepared: Promise<unknown> | undefined, step: () => Promise<T>): Promise<T>;
+  inOrder(prepared: Promise<unknown> | undefined, step: OrderedStep): void;
   /**
    * Closes the connection without a response, because this node is isolated. After an error code, librdkafka and
    * kafkajs retry on the same node; after a closed connection they try another one.
@@ -62,8 +63,8 @@ export interface RequestContext {
   freeFrame(): void;
   /** Keeps the request's memory reserved after the response, until an append that references it has settled. */
   keepFrameUntil(settled: Promise<unknown>): void;
-  /** The request's size on the first call for an instance, and 0 after that. One append holds the whole buffer. */
-  bytesHeldBy(instance: string): number;
+  /** What the request holds of the node's request memory. */
+  readonly requestBytes: number;
 }
 
 /**

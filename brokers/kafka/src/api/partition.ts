@@ -89,8 +89,6 @@ interface PartitionCallbacks<TopicRequest, PartitionRequest, Answer, Response> {
   answer(requested: PartitionRequest, found: Topic | KafkaFailure): Answer | Promise<Answer>;
   /** Builds the topic's response from its partition results, which are in request order. */
   respond(topic: TopicRequest, answers: readonly Answer[]): Response;
-  /** How many answers of a large request may be pending at once. */
-  readonly concurrency?: number;
 }
 
 /** Answers each partition in a request. Small requests are processed in one go, and large ones in chunks. */
@@ -111,27 +109,25 @@ export function byPartition<TopicRequest, PartitionRequest, Answer, Response>(
   return allResolved(answers) ? respond(answers) : Promise.all(answers.map((own) => Promise.all(own))).then(respond);
 }
 
-export function allResolved<Answer>(answers: (Answer | Promise<Answer>)[][]): answers is Answer[][] {
+function allResolved<Answer>(answers: (Answer | Promise<Answer>)[][]): answers is Answer[][] {
   return answers.every((own) => !own.some((answer) => answer instanceof Promise));
 }
 
 async function inChunks<TopicRequest, PartitionRequest, Answer, Response>(
   pace: Pace,
   topics: readonly TopicRequest[],
-  {
-    partitionsOf,
-    find,
-    answer,
-    respond,
-    concurrency = MAX_CONCURRENT_PARTITIONS,
-  }: PartitionCallbacks<TopicRequest, PartitionRequest, Answer, Response>,
+  { partitionsOf, find, answer, respond }: PartitionCallbacks<TopicRequest, PartitionRequest, Answer, Response>,
 ): Promise<readonly Response[]> {
   const found = await pace.map(topics, (topic) => ({ topic, target: find(topic) }));
   function* all() {
     for (const { topic, target } of found)
       for (const requested of partitionsOf(topic)) yield { asked: requested, target };
   }
-  const answers = await pace.map(all(), ({ asked: requested, target }) => answer(requested, target), concurrency);
+  const answers = await pace.map(
+    all(),
+    ({ asked: requested, target }) => answer(requested, target),
+    MAX_CONCURRENT_PARTITIONS,
+  );
   let from = 0;
   return pace.map(topics, (topic) => {
     const to = from + partitionsOf(topic).length;

@@ -1,5 +1,7 @@
+import type { Steps } from '@robustmq/broker-common/internal';
 import type { Topic } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
+import { forEachPaced } from '../api/for-each-paced.ts';
 import { isFailure, shardFor } from '../api/partition.ts';
 import { FilteredRead } from '../filtered/filtered-read.ts';
 import { unfiltered } from '../filtered/filtered-topics.ts';
@@ -8,82 +10,128 @@ import { isView } from '../filtered/topic-view.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import {
   type FetchedPartition,
+  type FetchedTopic,
   isolationOf,
   mustRespond,
   type PartitionFetch,
   type Request,
 } from './partition-fetch.ts';
-import type { PartitionSet } from './partition-set.ts';
-import { readRound } from './read-round.ts';
+import { type PartitionSet, watchIfIdle } from './partition-set.ts';
+import { type ReadRound, readRound } from './read-round.ts';
 import { type WaitPosition, waitForAny } from './wait-for-any.ts';
 
 /** The minimum time allowed for reading once a response has data, even if the client's `maxWaitMs` is shorter. */
 const MIN_READ_TIME_MS = 500;
+const NONE: readonly never[] = [];
 
-/**
- * Reads until `minBytes` is reached, the wait expires, or a partition needs an immediate response.
- * @returns the partitions that were visited. The others are idle and unchanged
- */
-export async function collect(
-  request: Request,
-  context: RequestContext,
-  partitions: PartitionSet,
-  beforeWait: () => void,
-): Promise<PartitionFetch[]> {
-  const { services, pace, signal } = context;
-  const { watch } = partitions;
-  const isolation = isolationOf(request);
-  const responseLimit = Math.max(1, Math.min(request.maxBytes, services.settings.maxFetchBytes));
-  const limit = Math.min(responseLimit, services.output.allowance());
-  const now = services.clock.monotonic();
-  const deadline = now + request.maxWaitMs;
-  const until = now + Math.max(request.maxWaitMs, MIN_READ_TIME_MS);
-  const visited: PartitionFetch[] = [];
-  let unwatched: PartitionFetch[] = [];
-  let total = 0;
-  if (watch.isEmpty) return visited;
-  for (let isFirst = true; ; isFirst = false) {
-    const positions = unwatched;
-    const woken = watch.take();
-    let found: Topic | KafkaFailure | undefined;
-    for (const partition of woken) {
-      if (partition.fetch === undefined) {
-        if (found === undefined || partition.topic !== visited.at(-1)?.partition.topic)
-          found = readableTopic(context, 'read', partition.topic);
-        partition.fetch = newPartitionFetch(request, context, partition, found);
-        visited.push(partition.fetch);
-      }
-      positions.push(partition.fetch);
-      const turn = pace.step();
-      if (turn !== undefined) await turn;
+/** Reads until `minBytes` is reached, the wait expires, or a partition needs an immediate response. */
+export class Collector {
+  /** The partitions that were visited. The others are idle and unchanged. */
+  visited: PartitionFetch[] = [];
+  readonly #request: Request;
+  readonly #context: RequestContext;
+  readonly #watch: PartitionSet['watch'];
+  readonly #limit: number;
+  readonly #since: number;
+  /** The partitions of the current round. Between rounds, those that are read again without being woken. */
+  #positions = this.visited;
+  #count = 0;
+  #rounds = 0;
+  #total = 0;
+  /** The last lookup, since the partitions of a topic usually follow each other. */
+  #topic: FetchedTopic | undefined;
+  #found: Topic | KafkaFailure | undefined;
+
+  constructor(request: Request, context: RequestContext, { watch }: PartitionSet) {
+    const { settings, output, clock } = context.services;
+    this.#request = request;
+    this.#context = context;
+    this.#watch = watch;
+    this.#limit = Math.min(Math.max(1, Math.min(request.maxBytes, settings.maxFetchBytes)), output.allowance());
+    this.#since = clock.monotonic();
+  }
+
+  *collect(beforeWait: () => void): Steps {
+    if (this.#watch.isEmpty) return;
+    for (;;) {
+      const woken = this.#startRound();
+      yield forEachPaced(this.#context.pace, woken, Collector.#visit, this);
+      const round = this.#newRound();
+      yield readRound(this.#positions, round);
+      if (this.#isDone(round, woken.length) || !(yield* this.#wait(beforeWait))) return;
     }
-    if (positions.length > 0) {
-      const left = Math.min(limit - total, services.output.allowance());
-      const { read, bytes } = await readRound(context, positions, { limit: left, until, isolation, begun: total > 0 });
-      total += bytes;
-      // the next wait could end at once too: respond instead of spinning
-      if (read === 0 && !isFirst && (woken.length === 0 || total > 0)) return visited;
+  }
+
+  #startRound(): FetchedPartition[] {
+    const woken = this.#watch.take();
+    const added = new Array<PartitionFetch>(woken.length);
+    this.#count = this.#positions.length;
+    this.#positions = this.#count === 0 ? added : this.#positions.concat(added);
+    this.#topic = undefined;
+    if (this.#rounds++ === 0) this.visited = added;
+    return woken;
+  }
+
+  static #visit(partition: FetchedPartition, self: Collector): undefined {
+    if (partition.fetch === undefined) {
+      if (self.#found === undefined || partition.topic !== self.#topic)
+        self.#found = readableTopic(self.#context, 'read', partition.topic);
+      self.#topic = partition.topic;
+      partition.fetch = newPartitionFetch(self.#request, self.#context, partition, self.#found);
+      if (self.#rounds > 1) self.visited.push(partition.fetch);
     }
-    if (total >= Math.min(request.minBytes, limit) || positions.some(mustRespond) || signal.aborted) return visited;
+    self.#positions[self.#count++] = partition.fetch;
+  }
+
+  #newRound(): ReadRound {
+    return {
+      context: this.#context,
+      limit: Math.min(this.#limit - this.#total, this.#context.services.output.allowance()),
+      until: this.#readUntil,
+      isolation: isolationOf(this.#request),
+      begun: this.#total > 0,
+      // a slice of Node's pool keeps the whole pool buffer, so only a response that leaves at once may use it
+      allocate: this.#request.minBytes <= 1 ? Buffer.allocUnsafe : Buffer.allocUnsafeSlow,
+      read: 0,
+      kept: 0,
+      near: [],
+      archived: [],
+    };
+  }
+
+  get #readUntil(): number {
+    return this.#since + Math.max(this.#request.maxWaitMs, MIN_READ_TIME_MS);
+  }
+
+  #isDone({ read, kept }: ReadRound, woken: number): boolean {
+    this.#total += kept;
+    // the next wait could end at once too: respond instead of spinning
+    if (this.#positions.length > 0 && read === 0 && this.#rounds > 1 && (woken === 0 || this.#total > 0)) return true;
+    return this.#total >= Math.min(this.#request.minBytes, this.#limit) || this.#positions.some(mustRespond);
+  }
+
+  /** @returns whether another round follows */
+  *#wait(beforeWait: () => void): Steps<boolean> {
+    const { services, pace, signal, instances } = this.#context;
+    const [positions, watch, isolation] = [this.#positions, this.#watch, isolationOf(this.#request)];
     const hasLate = positions.some(({ isLate }) => isLate);
-    const waitUntil = hasLate && total === 0 ? until : deadline;
-    if (services.clock.monotonic() >= waitUntil) return visited;
+    const until = hasLate && this.#total === 0 ? this.#readUntil : this.#since + this.#request.maxWaitMs;
+    if (signal.aborted || services.clock.monotonic() >= until) return false;
     const waiting: WaitPosition[] = [];
-    unwatched = [];
-    for (const one of positions) {
-      const turn = pace.step();
-      if (turn !== undefined) await turn;
+    this.#positions = [];
+    const watchOrKeep = (one: PartitionFetch): undefined => {
       const { shard, from } = one;
       const wantsMore = !one.isLate && one.bytes < one.asked.partitionMaxBytes;
-      if (wantsMore && partitions.watchIfIdle(one, isolation)) continue;
-      unwatched.push(one);
+      if (wantsMore && watchIfIdle(one, isolation)) return;
+      this.#positions.push(one);
       if (wantsMore && shard !== undefined) waiting.push({ shard, from, isolation });
-    }
-    if (waiting.length === 0 && watch.isEmpty && total > 0) return visited;
+    };
+    yield forEachPaced(pace, positions, watchOrKeep, undefined);
+    if (waiting.length === 0 && watch.isEmpty && this.#total > 0) return false;
     beforeWait();
-    const wait = (signal: AbortSignal) => waitForAny(watch, waiting, waitUntil, { services, signal, pace });
-    const isReading = hasLate && !context.instances.lateReads.isEmpty;
-    await (isReading ? context.instances.lateReads.orUntilSettled(signal, wait) : wait(signal));
+    const wait = (signal: AbortSignal) => waitForAny(watch, waiting, until, { services, signal, pace });
+    yield hasLate && !instances.lateReads.isEmpty ? instances.lateReads.orUntilSettled(signal, wait) : wait(signal);
+    return true;
   }
 }
 
@@ -104,7 +152,7 @@ function newPartitionFetch(
     shard: isRefused ? undefined : target,
     filtered,
     chunks: [],
-    aborted: [],
+    aborted: NONE,
     from: filtered?.from ?? asked.fetchOffset,
     bytes: 0,
     isLate: false,

@@ -3,13 +3,14 @@
  * one, which ends with it. Clients start a new session after any disconnect, and no other client can use it.
  * A client without sessions gets one without an id, so that it too pays little for its idle partitions.
  */
+import { runSteps, type Steps } from '@robustmq/broker-common/internal';
 import type { MemoryShare, Pace } from '@robustmq/core';
 import { Condition } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { readableTopic } from '../filtered/readable-topic.ts';
-import type { FetchedPartition, Request } from './partition-fetch.ts';
+import type { FetchedPartition, FetchedTopic, Request } from './partition-fetch.ts';
 import { PartitionSet } from './partition-set.ts';
 
 const MAX_INT32 = 0x7fff_ffff;
@@ -18,9 +19,9 @@ const TOPIC_IDS_SINCE_VERSION = 13;
 const RECHECK_MS = 1000;
 
 /** @returns the request's session, which the caller must release, or an error code */
-export function acquireSession(request: Request, context: RequestContext): Promise<FetchSession | number> {
-  const { fetches, signal } = context;
-  const own = fetches.session instanceof ConnectionSession ? fetches.session : new ConnectionSession(signal);
+export function acquireSession(request: Request, context: RequestContext): Steps<FetchSession | number> {
+  const { fetches } = context;
+  const own = fetches.session instanceof ConnectionSession ? fetches.session : new ConnectionSession(context.signal);
   fetches.session = own;
   return request.sessionEpoch > 0 ? own.resume(request, context) : own.start(request, context);
 }
@@ -32,39 +33,39 @@ class ConnectionSession {
     signal.addEventListener('abort', () => this.#close(), { once: true });
   }
 
-  async start(request: Request, context: RequestContext): Promise<FetchSession> {
+  *start(request: Request, context: RequestContext): Steps<FetchSession> {
     const { signal, pace, services, version } = context;
     const wantsId = request.sessionEpoch === 0;
     const kept = this.#session;
     const replacesKept = wantsId || kept === undefined || kept.id === 0 || kept.id === request.sessionId;
-    if (replacesKept && kept?.inUse !== undefined) this.#close();
+    if (replacesKept && kept?.isInUse) this.#close();
     const session = (replacesKept && this.#session) || new FetchSession(context);
     if (replacesKept) this.#session = session;
-    session.inUse = new Condition();
+    session.isInUse = true;
     session.id = wantsId ? 1 + Math.floor(services.random.next() * MAX_INT32) : 0;
     session.epoch = 1;
     session.usesTopicIds = version >= TOPIC_IDS_SINCE_VERSION;
-    session.listed = await pace.run(session.partitions.replace(request.topics));
-    await session.recheck(request, context);
+    session.listed = yield* session.partitions.apply(request, pace);
+    yield session.recheck(request, context);
     if (!replacesKept) session.close();
-    else if (signal.aborted || session.listed.length === 0 || !session.reserve()) this.#close();
+    else if (signal.aborted || !session.listed?.length || !session.reserve()) this.#close();
     return session;
   }
 
-  async resume(request: Request, context: RequestContext): Promise<FetchSession | number> {
+  *resume(request: Request, context: RequestContext): Steps<FetchSession | number> {
     const { pace, version } = context;
     // a pipelined request builds on the previous response
-    if (this.#session?.inUse !== undefined) await this.#session.inUse.wait();
+    if (this.#session?.isInUse) yield this.#session.released.wait();
     const session = this.#session;
     if (session?.id !== request.sessionId || session.id === 0) return ERRORS.FETCH_SESSION_ID_NOT_FOUND;
     if (session.epoch !== request.sessionEpoch) return ERRORS.INVALID_FETCH_SESSION_EPOCH;
     if (session.usesTopicIds !== version >= TOPIC_IDS_SINCE_VERSION) return ERRORS.FETCH_SESSION_TOPIC_ID_ERROR;
-    session.inUse = new Condition();
+    session.isInUse = true;
     session.epoch = (session.epoch % MAX_INT32) + 1;
     const { partitions } = session;
-    await pace.run(partitions.add(request.topics));
-    if (request.forgottenTopicsData.length > 0) await pace.run(partitions.forget(request.forgottenTopicsData));
-    await session.recheck(request, context);
+    yield* partitions.apply(request, pace);
+    if (request.forgottenTopicsData.length > 0) yield* partitions.forget(request.forgottenTopicsData, pace);
+    yield session.recheck(request, context);
     if (partitions.bytes === 0) this.#close();
     if (session.reserve()) return session;
     this.#close();
@@ -87,8 +88,8 @@ export class FetchSession {
   readonly partitions: PartitionSet = new PartitionSet();
   /** The partitions of the current request, if it is a full one. */
   listed: readonly FetchedPartition[] | undefined;
-  /** Set during a request, and notified at its end. */
-  inUse: Condition | undefined;
+  isInUse = false;
+  readonly released: Condition = new Condition();
   isClosed = false;
   readonly #memory: MemoryShare;
   readonly #pace: Pace;
@@ -109,9 +110,12 @@ export class FetchSession {
     if (!wakesAll && this.listed === undefined && now - this.#checkedAt < RECHECK_MS) return undefined;
     this.#checkedAt = now;
     this.#isolationLevel = isolationLevel;
-    return context.pace.run(
-      this.partitions.wake((topic) => wakesAll || isFailure(readableTopic(context, 'read', topic))),
-    );
+    return this.partitions.watch.hasWatched ? this.#wake(context, wakesAll) : undefined;
+  }
+
+  #wake(context: RequestContext, wakesAll: boolean): Promise<void> | undefined {
+    const isSelected = (topic: FetchedTopic): boolean => wakesAll || isFailure(readableTopic(context, 'read', topic));
+    return runSteps(this.partitions.wake(context.pace, isSelected)) ?? undefined;
   }
 
   /** @returns whether the partitions fit in the memory for sessions */
@@ -126,8 +130,8 @@ export class FetchSession {
 
   /** Ends the current request. */
   release(): void {
-    this.inUse?.notifyAll();
-    this.inUse = undefined;
+    this.released.notifyAll();
+    this.isInUse = false;
     this.listed = undefined;
     if (this.isClosed) this.close();
   }
@@ -135,9 +139,9 @@ export class FetchSession {
   close(): void {
     this.id = 0;
     this.isClosed = true;
-    if (this.inUse !== undefined) return;
+    if (this.isInUse) return;
     this.#memory.give(this.#reservedBytes);
     this.#reservedBytes = 0;
-    if (!this.partitions.watch.isEmpty) void this.#pace.run(this.partitions.wake());
+    if (this.partitions.watch.hasWatched) void runSteps(this.partitions.wake(this.#pace));
   }
 }

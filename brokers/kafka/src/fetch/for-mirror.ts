@@ -19,9 +19,11 @@ export function adaptForMirror(one: PartitionFetch): void {
     return;
   }
   const { ends, isVoidCommit } = found;
-  for (const { producerId, offset } of ends) one.aborted.push({ producerId, first: offset, last: offset });
+  const aborted = [...one.aborted];
+  for (const { producerId, offset } of ends) aborted.push({ producerId, first: offset, last: offset });
   for (const { end, at } of arrivalsOf(one.shard, one.asked.fetchOffset, one.from))
-    one.aborted.push({ producerId: -1 - Math.ceil(at), first: -end, last: -end });
+    aborted.push({ producerId: -1 - Math.ceil(at), first: -end, last: -end });
+  one.aborted = aborted;
   if (isVoidCommit === undefined) return;
   for (const chunk of one.chunks.splice(0)) {
     let start = 0;

@@ -1,5 +1,7 @@
-import type { Isolation, ShardOffsets } from '@robustmq/core';
+import type { Steps } from '@robustmq/broker-common/internal';
+import type { Isolation, Pace, ShardOffsets } from '@robustmq/core';
 import { offsetsIfIdle, ShardWatch } from '@robustmq/core/internal';
+import { forEachPaced } from '../api/for-each-paced.ts';
 import {
   FetchedPartition,
   type FetchedTopic,
@@ -14,7 +16,7 @@ const ENTRY_BYTES = 400;
 
 /**
  * The partitions that a connection fetches. One with nothing to report is watched, and costs nothing until its shard or
- * the client's position changes. The generators are for `Pace.run`.
+ * the client's position changes.
  */
 export class PartitionSet {
   readonly watch: ShardWatch<FetchedPartition> = new ShardWatch();
@@ -25,93 +27,89 @@ export class PartitionSet {
   #size = 0;
   #requests = 0;
 
-  /** Applies a full request, whose order decides which partition is read first. @returns its partitions */
-  *replace(topics: Request['topics']): Generator<undefined, FetchedPartition[]> {
-    this.watch.take();
-    const listed = yield* this.add(topics);
-    if (listed.length < this.#size)
-      for (const { partitions } of this.#topics.values())
-        for (const partition of partitions.values()) {
-          if (partition.listedIn !== this.#requests) this.#remove(partition);
-          yield;
-        }
-    return listed;
-  }
-
-  *add(topics: Request['topics']): Generator<undefined, FetchedPartition[]> {
-    const listed: FetchedPartition[] = [];
+  /**
+   * Adds or updates the listed partitions. A full request also removes all others, and its order decides which
+   * partition is read first.
+   * @returns the partitions of a full request
+   */
+  *apply({ topics, sessionEpoch }: Request, pace: Pace): Steps<FetchedPartition[] | undefined> {
+    const isFull = sessionEpoch <= 0;
+    if (isFull) this.watch.clear();
+    const listed = new Array<FetchedPartition>(isFull ? topics.reduce(addPartitions, 0) : 0);
     const request = ++this.#requests;
+    let count = 0;
     for (const { topic: name, topicId, partitions } of topics) {
       if (partitions.length === 0) continue;
-      let topic = this.#topics.get(name || topicId);
-      if (topic === undefined) {
-        topic = { name, topicId, partitions: new Map() };
-        this.#topics.set(name || topicId, topic);
-        this.bytes += bytesOf(topic);
-      }
-      for (const asked of partitions) {
-        let partition = topic.partitions.get(asked.partition);
-        if (partition === undefined) {
-          partition = new FetchedPartition(this.watch, topic, asked);
-          topic.partitions.set(asked.partition, partition);
-          this.bytes += ENTRY_BYTES;
-          this.#size++;
-        }
+      const topic = this.#topics.get(name || topicId) ?? this.#addTopic(name, topicId);
+      for (let at = 0, asked = partitions[0]; asked !== undefined; asked = partitions[++at]) {
+        const partition = topic.partitions.get(asked.partition) ?? this.#add(topic, asked);
         if (partition.entry.waitsIn === undefined || !isSamePosition(partition.asked, asked)) {
           partition.asked = asked;
           this.watch.wake(partition.entry);
         }
-        if (partition.listedIn !== request) listed.push(partition);
+        if (isFull && partition.listedIn !== request) listed[count++] = partition;
         partition.listedIn = request;
-        yield;
+        const turn = pace.step();
+        if (turn !== undefined) yield turn;
       }
     }
+    if (!isFull) return undefined;
+    if (count < listed.length) listed.length = count;
+    if (count < this.#size) yield* this.#removeUnlisted(pace);
     return listed;
   }
 
-  *forget(topics: Request['forgottenTopicsData']): Generator<undefined, void> {
+  *forget(topics: Request['forgottenTopicsData'], pace: Pace): Steps {
     for (const { topic, topicId, partitions } of topics)
       for (const index of partitions) {
         const partition = this.#topics.get(topic || topicId)?.partitions.get(index);
         if (partition !== undefined) this.#remove(partition);
-        yield;
+        yield pace.step();
       }
   }
 
   /** Ends the watches of these topics, so that the next request visits them and no shard refers to them. */
-  *wake(isSelected: (topic: FetchedTopic) => boolean = () => true): Generator<undefined, void> {
+  *wake(pace: Pace, isSelected: (topic: FetchedTopic) => boolean = () => true): Steps {
     for (const topic of this.#topics.values()) {
       if (hasWatched(topic) && isSelected(topic))
-        for (const { entry } of topic.partitions.values()) yield void this.watch.wake(entry);
-      yield;
+        for (const { entry } of topic.partitions.values()) {
+          this.watch.wake(entry);
+          yield pace.step();
+        }
+      yield pace.step();
     }
   }
 
-  watchIfIdle(one: PartitionFetch, isolation: Isolation): boolean {
-    // without offsets, the client's leader epoch has not been checked
-    if (one.shard === undefined || one.offsets === undefined || mustRespond(one)) return false;
-    const offsets = offsetsIfIdle(one.shard, one.from, isolation);
-    if (offsets === undefined) return false;
-    one.offsets = offsets;
-    this.watch.add(one.partition.entry, one.shard);
-    return true;
-  }
-
-  /** Prepares the next request. @returns the partitions of an incremental response */
-  *finishRequest(visited: readonly PartitionFetch[], isolation: Isolation): Generator<undefined, PartitionFetch[]> {
-    const changed: PartitionFetch[] = [];
-    for (const one of visited) {
-      const { partition, chunks, from, asked } = one;
-      partition.fetch = undefined;
-      if (chunks.length === 0 && (from !== asked.fetchOffset || !this.watchIfIdle(one, isolation)))
-        this.watch.wake(partition.entry);
-      if (chunks.length > 0 || mustRespond(one) || !isSame(one.offsets, partition.reported)) changed.push(one);
-      partition.reported = one.failed === undefined ? one.offsets : undefined;
-      yield;
-    }
+  /** Prepares the next request, and finds out which partitions belong in an incremental response. */
+  finishRequest(visited: readonly PartitionFetch[], isolation: Isolation, pace: Pace): Promise<void> | undefined {
+    const paused = forEachPaced(pace, visited, finishPartition, isolation);
     // those that were served go last, so that a backlog in one does not starve the others
-    for (const { chunks, partition } of changed) if (chunks.length > 0) this.watch.wake(partition.entry);
-    return changed;
+    if (paused !== undefined) return paused.then(visited.forEach.bind(visited, wakeIfServed));
+    visited.forEach(wakeIfServed);
+    return undefined;
+  }
+
+  #addTopic(name: string, topicId: string): FetchedTopic {
+    const topic = { name, topicId, partitions: new Map() };
+    this.#topics.set(name || topicId, topic);
+    this.bytes += bytesOf(topic);
+    return topic;
+  }
+
+  #add(topic: FetchedTopic, asked: Partition): FetchedPartition {
+    const partition = new FetchedPartition(this.watch, topic, asked);
+    topic.partitions.set(asked.partition, partition);
+    this.bytes += ENTRY_BYTES;
+    this.#size++;
+    return partition;
+  }
+
+  *#removeUnlisted(pace: Pace): Steps {
+    for (const { partitions } of this.#topics.values())
+      for (const partition of partitions.values()) {
+        if (partition.listedIn !== this.#requests) this.#remove(partition);
+        yield pace.step();
+      }
   }
 
   #remove({ entry, topic, asked }: FetchedPartition): void {
@@ -121,6 +119,32 @@ export class PartitionSet {
     this.bytes -= ENTRY_BYTES;
     if (topic.partitions.size === 0 && this.#topics.delete(topic.name || topic.topicId)) this.bytes -= bytesOf(topic);
   }
+}
+
+export function watchIfIdle(one: PartitionFetch, isolation: Isolation): boolean {
+  // without offsets, the client's leader epoch has not been checked
+  if (one.shard === undefined || one.offsets === undefined || mustRespond(one)) return false;
+  const offsets = offsetsIfIdle(one.shard, one.from, isolation);
+  if (offsets === undefined) return false;
+  one.offsets = offsets;
+  one.partition.entry.watch.add(one.partition.entry, one.shard);
+  return true;
+}
+
+function finishPartition(one: PartitionFetch, isolation: Isolation): undefined {
+  const { partition, chunks, from, asked } = one;
+  partition.fetch = undefined;
+  if (chunks.length === 0 && (from !== asked.fetchOffset || !watchIfIdle(one, isolation))) partition.entry.expire();
+  partition.isChanged = chunks.length > 0 || mustRespond(one) || !isSame(one.offsets, partition.reported);
+  partition.reported = one.failed === undefined ? one.offsets : undefined;
+}
+
+function wakeIfServed({ chunks, partition }: PartitionFetch): void {
+  if (chunks.length > 0) partition.entry.expire();
+}
+
+function addPartitions(sum: number, { partitions }: Request['topics'][number]): number {
+  return sum + partitions.length;
 }
 
 function hasWatched({ partitions }: FetchedTopic): boolean {

@@ -12,7 +12,7 @@ export interface WaitPosition {
 const PARTITIONS_PER_WAIT = 1000;
 
 /** Waits until the watch wakes, one of the positions has data, `deadline` passes, or the client disconnects. */
-export async function waitForAny(
+export function waitForAny(
   watch: Pick<ShardWatch<unknown>, 'isEmpty' | 'wait'>,
   positions: readonly WaitPosition[],
   deadline: number,
@@ -22,6 +22,15 @@ export async function waitForAny(
   const maxWaitMs = deadline - clock.monotonic();
   if (!watch.isEmpty && positions.length === 0) return watch.wait(maxWaitMs, signal);
   if (watch.isEmpty && positions.length <= PARTITIONS_PER_WAIT) return storage.wait(positions, { maxWaitMs, signal });
+  return waitInParts(watch, positions, maxWaitMs, { services, signal, pace });
+}
+
+async function waitInParts(
+  watch: Pick<ShardWatch<unknown>, 'isEmpty' | 'wait'>,
+  positions: readonly WaitPosition[],
+  maxWaitMs: number,
+  { services: { storage }, signal, pace }: Pick<RequestContext, 'services' | 'signal' | 'pace'>,
+): Promise<void> {
   const waits: { readonly end: AbortController; readonly done: Promise<void> }[] = [];
   let isOver = false;
   const over = (): void => {

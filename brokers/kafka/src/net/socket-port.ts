@@ -4,7 +4,9 @@ import type { Connection, ConnectionPort } from '../connection.ts';
 import type { Services } from '../services.ts';
 import type { Flushable, TurnWriter } from './turn-writer.ts';
 
-/** Adapts a TCP socket for a connection. It makes one corked write per event loop turn and bounds unread output. */
+const NO_BYTES = Buffer.alloc(0);
+
+/** Adapts a TCP socket for a connection. It makes one write for the responses of a turn, and bounds unread output. */
 export class SocketPort implements ConnectionPort, Flushable {
   #socket: Socket;
   readonly #services: Services;
@@ -38,15 +40,16 @@ export class SocketPort implements ConnectionPort, Flushable {
       });
   }
 
-  write(parts: readonly Uint8Array[], heldBytes: number): void {
-    if (this.#queue.length === 0) this.#writer.add(this);
-    for (const part of parts) {
-      this.#queue.push(part);
-      this.#queuedBytes += part.length;
-    }
+  write(parts: readonly Uint8Array[], heldBytes: number, isLast: boolean): void {
+    const isFirst = this.#queue.length === 0;
+    if (isFirst) this.#queue = parts.slice();
+    else for (const part of parts) this.#queue.push(part);
+    for (const part of parts) this.#queuedBytes += part.length;
     this.#queuedHeld += heldBytes;
     // check immediately, because one turn can queue a hundred responses
     this.#checkFull();
+    if (isFirst && isLast) this.flush();
+    else if (isFirst) this.#writer.add(this);
   }
 
   setReading(reading: boolean): void {
@@ -62,7 +65,7 @@ export class SocketPort implements ConnectionPort, Flushable {
 
   flush(): void {
     const parts = this.#queue;
-    const held = this.#queuedHeld;
+    const [bytes, held] = [this.#queuedBytes, this.#queuedHeld];
     this.#queue = [];
     this.#queuedBytes = 0;
     this.#queuedHeld = 0;
@@ -71,21 +74,19 @@ export class SocketPort implements ConnectionPort, Flushable {
       this.#releaseAll();
       return;
     }
+    this.#services.metrics.bytesOut.value += bytes;
     if (parts.length > 1) this.#socket.cork();
-    for (const part of parts.slice(0, -1)) {
-      this.#services.metrics.bytesOut.value += part.length;
-      this.#socket.write(part);
-    }
-    const last = parts.at(-1);
-    if (last !== undefined) {
-      this.#services.metrics.bytesOut.value += last.length;
-      this.#socket.write(last, (error) => {
-        if (error == null) this.#release(held);
-      });
-    }
+    for (const part of parts) this.#socket.write(part);
     this.#socket.uncork();
+    // the kernel usually takes everything at once, and a callback costs more than the write
+    if (this.#socket.writableLength === 0) this.#release(held);
+    else if (held > 0) this.#socket.write(NO_BYTES, this.#written.bind(this, held));
     if (this.#ending) this.#end();
     else if (this.#full && !this.#socket.writableNeedDrain) this.#drained();
+  }
+
+  #written(held: number, error?: Error | null): void {
+    if (error == null) this.#release(held);
   }
 
   #checkFull(): void {

@@ -8,13 +8,16 @@ export class TurnWriter {
   #dirty: Flushable[] = [];
 
   add(one: Flushable): void {
-    if (this.#dirty.length === 0) setImmediate(() => this.#run());
-    this.#dirty.push(one);
+    if (this.#dirty.length > 0) this.#dirty.push(one);
+    else {
+      this.#dirty = [one];
+      setImmediate(this.#run);
+    }
   }
 
-  #run(): void {
+  readonly #run = (): void => {
     const dirty = this.#dirty;
     this.#dirty = [];
     for (const one of dirty) one.flush();
-  }
+  };
 }

@@ -38,6 +38,11 @@ const MAX_DELAYED_RECORDS = 100_000;
  */
 type Verdict = Buffer | KafkaFailure | undefined;
 
+/** Whether the topic is, or once was, the one for delayed messages. */
+export function isIntake(topic: Topic, { services }: RequestContext): boolean {
+  return topic.name === services.later?.intake || intakeRefusal(topic) !== undefined;
+}
+
 /** Returns `undefined` synchronously for ordinary topics. */
 export function checkDelayed(batch: Buffer, shard: Shard, context: RequestContext): Verdict | Promise<Verdict> {
   const { topic } = shard;

@@ -17,14 +17,14 @@ export interface Codec<T extends MessageTable> {
   encodeSteps(writer: Writer, message: Encodable<T>): Generator<undefined, void>;
 }
 
-const compiled = new WeakMap<MessageTable, Map<number, Codec<MessageTable>>>();
+const compiled = new WeakMap<MessageTable, Codec<MessageTable>[]>();
 
 /** Returns the codec for a version of the table. It is compiled on first use into one closure per field. */
 export function codecOf<T extends MessageTable>(table: T, version: number): Codec<T> {
-  const versions = compiled.get(table) ?? new Map<number, Codec<MessageTable>>();
-  if (versions.size === 0) compiled.set(table, versions);
-  const codec = versions.get(version) ?? compile(table, version);
-  versions.set(version, codec);
+  const versions = compiled.get(table) ?? [];
+  if (versions.length === 0) compiled.set(table, versions);
+  const codec = versions[version] ?? compile(table, version);
+  versions[version] = codec;
   // safe because the cache is keyed by the table
   return codec as unknown as Codec<T>;
 }
@@ -196,8 +196,8 @@ function compileArray(elementType: Primitive | Fields, nullable: boolean, { vers
     read(reader) {
       const length = lengthIn(reader);
       if (length === null) return null;
-      const values: unknown[] = [];
-      for (let i = 0; i < length; i++) values.push(element.read(reader));
+      const values = new Array<unknown>(length);
+      for (let i = 0; i < length; i++) values[i] = element.read(reader);
       return values;
     },
     write(writer, value) {
