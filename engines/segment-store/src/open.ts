@@ -227,7 +227,7 @@ async function openLocked(
   registerPools(ctx.metrics, 'node', { 'tail-buffers': freeChunks });
   registerPools(ctx.metrics, `engines.${ctx.instance}`, {
     ring: { limit: settings.ringBytes, used: () => ring.residentBytes },
-    tail: { limit: 2 * settings.tailBytes, used: () => writeBack.heldBytes },
+    tail: { limit: 2 * settings.tailBytes, used: () => writeBack.heldBytes + writeBack.keptBytes },
   });
   try {
     await applyLeftovers(ctx, paths, table, cache, settings, rebuild.leftovers);

@@ -64,6 +64,7 @@ export class SegmentSync {
       await writeBack.drain(segment).catch(() => log.tail.dropInLog());
     }
     if (sealed) {
+      writeBack.dropKept(segment);
       const state = segment.state ?? (await stateOf(fs, paths, segment.id));
       await replaceFile(fs, paths.of(segment.id, 'footer'), descriptorBytesOf(segment, state));
       this.#footers.push(segment);

@@ -27,12 +27,17 @@ const MAX_CONCURRENT_WRITES = 2;
 /**
  * Writes committed bytes from memory, or from the WAL after startup, to segment files. It can wait for large pieces
  * because the data is already durable in the WAL.
+ *
+ * Bytes that a following reader has not read stay in memory until the segment's next write, if there is room. Otherwise
+ * each checkpoint would send a consumer of a thousand shards to a thousand files.
  */
 export class WriteBack {
   readonly #options: WriteBackOptions;
   readonly #queue = new Set<OpenSegment>();
   /** Segments with data in memory. */
   readonly #unwritten = new Set<OpenSegment>();
+  /** Segments that keep written bytes, and how many. The oldest first. */
+  readonly #keeping = new Map<OpenSegment, number>();
   readonly #capacityFreed = new Condition();
   readonly #scratchBuffers: Buffer[] = [];
   #active = 0;
@@ -40,6 +45,7 @@ export class WriteBack {
   /** The last write failed. Nothing is retried until the next commit or explicit request. */
   #failing = false;
   #heldBytes = 0;
+  #keptBytes = 0;
 
   constructor(options: WriteBackOptions) {
     this.#options = options;
@@ -47,6 +53,10 @@ export class WriteBack {
 
   get heldBytes(): number {
     return this.#heldBytes;
+  }
+
+  get keptBytes(): number {
+    return this.#keptBytes;
   }
 
   get full(): boolean {
@@ -83,9 +93,17 @@ export class WriteBack {
     this.#queue.delete(segment);
     this.#forget(segment);
     segment.log.tail.dropInLog();
+    this.dropKept(segment);
     this.#heldBytes -= segment.counted;
     segment.counted = 0;
     this.#wake();
+  }
+
+  /** Frees the written bytes that a segment keeps for its readers. */
+  dropKept(segment: OpenSegment): void {
+    this.#keptBytes -= this.#keeping.get(segment) ?? 0;
+    this.#keeping.delete(segment);
+    segment.log.tail.dropKept();
   }
 
   /** Starts no more writes and waits for those in progress. Data left in memory is still in the write-ahead log. */
@@ -159,15 +177,18 @@ export class WriteBack {
   }
 
   async #writeTail(segment: OpenSegment): Promise<void> {
-    const { tail, path } = segment.log;
+    const { tail, path, followedFrom } = segment.log;
     const target = tail.end;
+    this.dropKept(segment);
     const scratch = this.#scratchBuffers.pop() ?? Buffer.allocUnsafeSlow(PIECE_BYTES);
     const write = async (file: FileHandle): Promise<void> => {
       while (tail.start < target) {
         const piece = tail.isInLog ? await tail.oldestInLog(scratch) : tail.oldest(scratch);
         if (piece === undefined || segment.deleted) return;
         await file.write(piece.bytes, piece.position);
-        tail.written();
+        tail.written(segment.deleted ? undefined : followedFrom);
+        this.#keptBytes += tail.keptBytes - (this.#keeping.get(segment) ?? 0);
+        if (tail.keptBytes > 0) this.#keeping.set(segment, tail.keptBytes);
         segment.unsynced += piece.bytes.length;
         if (segment.unsynced >= SYNC_BYTES) await syncLog(segment, file);
         this.#updateHeldBytes(segment);
@@ -195,6 +216,20 @@ export class WriteBack {
     if (segment.deleted) return;
     this.#heldBytes += held - segment.counted;
     segment.counted = held;
+    if (this.#keepsTooMuch) this.#limitKept();
+  }
+
+  /** Kept bytes give way to unwritten ones, so they add nothing to the most that the store holds. */
+  get #keepsTooMuch(): boolean {
+    const { totalBytes } = this.#options;
+    return this.#keptBytes > Math.max(0, Math.min(totalBytes / 2, 2 * totalBytes - this.#heldBytes));
+  }
+
+  #limitKept(): void {
+    for (const oldest of this.#keeping.keys()) {
+      this.dropKept(oldest);
+      if (!this.#keepsTooMuch) return;
+    }
   }
 
   #wake(): void {

@@ -546,3 +546,63 @@ describe('stopping', () => {
     await w.nothingIsLost();
   });
 });
+
+describe('written data', () => {
+  const recent = ({ log }, from) => log.readRecent(from, 1 << 30, Buffer.allocUnsafe)?.bytes;
+  /** A reader has read the first batch, and `unread` more are written. */
+  async function followed(w, id, unread) {
+    const one = w.segment(id);
+    w.commit(one, 1);
+    recent(one, 0);
+    w.commit(one, unread);
+    await w.writeBack.drain(one);
+    return one;
+  }
+
+  test('stays in memory for a following reader, until the next write', async () => {
+    const w = setUp();
+    const a = await followed(w, 'a', 3);
+    expect([w.written('a'), w.writeBack.heldBytes, w.writeBack.keptBytes]).toEqual([4, 0, 3 * BATCH_BYTES]);
+    w.commit(a, 1);
+    expect(recent(a, 0)).toBeUndefined();
+    expect(recent(a, 1).equals(bytesOf(5).subarray(BATCH_BYTES))).toBe(true);
+    await w.writeBack.drain(a);
+    expect([recent(a, 1), w.writeBack.keptBytes]).toEqual([undefined, 0]);
+    await w.nothingIsLost();
+  });
+
+  test('is not kept without a reader, or for one that has gone', async () => {
+    const w = setUp();
+    for (const one of [w.segment('unread'), await followed(w, 'left', 2)]) {
+      w.commit(one, 2);
+      await w.writeBack.drain(one);
+    }
+    expect(w.writeBack.keptBytes).toBe(0);
+  });
+
+  test('takes at most half of the limit, oldest out first, and gives way to unwritten data', async () => {
+    const w = setUp();
+    const all = [];
+    for (const id of 'abcde') all.push(await followed(w, id, 3));
+    expect(all.map(({ log }) => log.tail.keptBytes / BATCH_BYTES)).toEqual([0, 0, 3, 3, 3]);
+    const { free } = blockCalls(w.disk, 'write');
+    const busy = w.segment('busy');
+    while (!w.writeBack.full) {
+      w.commit(busy, 1);
+      expect(w.writeBack.heldBytes + w.writeBack.keptBytes).toBeLessThanOrEqual(40 * BATCH_BYTES);
+    }
+    expect(w.writeBack.keptBytes).toBe(0);
+    await free();
+    await w.nothingIsLost();
+  });
+
+  test('is freed with its segment, and not returned across a direct write', async () => {
+    const w = setUp();
+    const [a, b] = [await followed(w, 'a', 3), await followed(w, 'b', 2)];
+    w.writeBack.drop(a);
+    expect(w.writeBack.keptBytes).toBe(2 * BATCH_BYTES);
+    b.log.commitInFile([batchAt(3)], 4);
+    w.commit(b, 1);
+    expect(recent(b, 1)).toBeUndefined();
+  });
+});

@@ -83,3 +83,32 @@ it('a range that is being read ahead is not read again', () => {
   for (let i = 0; i < 2; i++) readAhead.begin(shard, 3, { maxBytes: 3500, isolation: 'committed' });
   expect(read).toHaveBeenCalledOnce();
 });
+
+it.each([10, 100])('slow reads of %i KB from many partitions overlap, within the limit of the response', async (kb) => {
+  const topic = await storage.createTopic('wide', { overrides: { shards: 200 } });
+  const batch = makeBatch({ payload: kb * 1000 });
+  const reads = { now: 0, most: 0 };
+  for (const one of storage.shards(topic)) {
+    await one.append([Buffer.from(batch)]);
+    const read = one.read.bind(one);
+    // every fourth partition is served from memory
+    if (one.index % 4 === 3) continue;
+    one.read = async (...args) => {
+      reads.most = Math.max(reads.most, ++reads.now);
+      await client.clock.advance(1);
+      reads.now--;
+      return read(...args);
+    };
+  }
+  const fetchAll = async (maxBytes) => {
+    const request = fetchOne('wide', 0, { partitionMaxBytes: 1 << 20 });
+    const [{ partitions }] = request.topics;
+    request.topics[0].partitions = Array.from({ length: 200 }, (_, partition) => ({ ...partitions[0], partition }));
+    const { responses } = await client.call(1, 11, { ...request, maxBytes });
+    return responses[0].partitions.map(({ records }) => records.length / batch.length);
+  };
+  expect(await fetchAll(50 << 20)).toEqual(Array(200).fill(1));
+  expect(reads.most).toBeGreaterThan(50);
+  const some = await fetchAll(30.5 * batch.length);
+  expect([some[0], some.reduce((sum, count) => sum + count)]).toEqual([1, 30]);
+});
