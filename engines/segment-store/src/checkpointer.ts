@@ -35,6 +35,8 @@ export interface CheckpointerOptions {
 }
 
 const PERSIST_CONCURRENCY = 3;
+const SEGMENTS_PER_ROUND = 256;
+const MAX_STRETCH = 4;
 const RETRY_MS = 1000;
 /** Delay of the first round after startup, which leaves the disk to segment recovery. */
 const STARTUP_DELAY_MS = 5000;
@@ -90,6 +92,14 @@ export class Checkpointer {
     return Math.max(0, (now.sequence - this.#place.sequence) * walFileBytes + now.offset - this.#place.offset);
   }
 
+  /** A round syncs every written segment, however little it holds, so rounds for many segments are rarer. */
+  get #dueDistance(): number {
+    const { table, checkpointBytes, walFileBytes, files } = this.#options;
+    const stretched = checkpointBytes * Math.min(table.dirtyCount / SEGMENTS_PER_ROUND, MAX_STRETCH);
+    // the other half takes the appends during the round
+    return Math.max(checkpointBytes, Math.min(stretched, (files.limit * walFileBytes) / 2));
+  }
+
   /** Waits for a write in progress to the files of a deleted segment. No further writes will follow. */
   async leaves(segment: OpenSegment): Promise<void> {
     await this.#persisting.get(segment)?.catch(() => {});
@@ -106,12 +116,12 @@ export class Checkpointer {
 
   /** Called after each group commit. Starts a checkpoint round if one is due. */
   progress(): void {
-    const { files, checkpointBytes } = this.#options;
+    const { files } = this.#options;
     // no spare WAL file is left, so appends would otherwise have to wait for the throttled first round
     if (this.#expedite !== undefined && !files.spare) this.#expedite();
     if (this.#running !== undefined || this.#retryTimer !== undefined || this.#closed) return;
     if (this.#recordedWalFileCount !== files.made) this.#recordWalFiles();
-    const isDue = this.#startupTimer === undefined && this.distance >= checkpointBytes;
+    const isDue = this.#startupTimer === undefined && this.distance >= this.#dueDistance;
     if (isDue || this.#needsRepair || !files.spare) void this.run();
   }
 

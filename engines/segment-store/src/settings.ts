@@ -64,7 +64,7 @@ export const STORE_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
   checkpointBytes: size(
     'checkpointBytes',
     MiB,
-    'Bytes written to the write-ahead log before segment files are synced; a start after a crash replays this much',
+    'Bytes written to the write-ahead log before segment files are synced; with over 256 written segments, up to four times as many. A start after a crash replays this much',
   ),
   markIdleMs: {
     type: 'integer',

@@ -37,6 +37,7 @@ function world(options: Partial<CheckpointerOptions> = {}) {
   };
   const files = {
     made: 4,
+    limit: 8,
     spare: true,
     nextSequence: 9,
     firstGranted: 7,
@@ -925,4 +926,24 @@ describe('rewriting a file after a failed sync', () => {
     expect(w.troubles.join()).toContain('The write-ahead log has no data after offset 2');
     await w.checkpointer.close();
   });
+});
+
+test.each([
+  { segments: 256, limit: 100, due: 15_000 },
+  { segments: 512, limit: 100, due: 30_000 },
+  { segments: 2000, limit: 100, due: 60_000 },
+  { segments: 2000, limit: 8, due: 40_000 },
+  { segments: 2000, limit: 2, due: 15_000 },
+])('with $segments written segments and $limit files, a round is due after $due bytes', async (given) => {
+  const w = world();
+  w.files.limit = given.limit;
+  await w.checkpointer.write(PLACE);
+  for (let i = 0; i < given.segments; i++) segment(w, `s${i}`, { batches: 0 });
+  const dirtyAfter = async (bytes) => {
+    w.wal.durable = { ...PLACE, offset: PLACE.offset + bytes };
+    w.checkpointer.progress();
+    await settle();
+    return w.table.dirtyCount;
+  };
+  expect([await dirtyAfter(given.due - 1), await dirtyAfter(given.due)]).toEqual([given.segments, 0]);
 });

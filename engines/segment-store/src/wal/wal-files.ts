@@ -29,7 +29,7 @@ export interface WalFile {
 export class WalFiles {
   readonly #fs: FileSystem;
   readonly #dir: string;
-  readonly #limit: number;
+  readonly limit: number;
   readonly #generation: number;
   readonly #files: WalFile[] = [];
   #nextName = 0;
@@ -48,7 +48,7 @@ export class WalFiles {
     this.#generation = now.generation;
     this.#fs = fs;
     this.#dir = dir;
-    this.#limit = limit;
+    this.limit = limit;
     this.nextSequence = now.nextSequence;
     for (const file of found) {
       this.#files.push(file);
@@ -90,7 +90,7 @@ export class WalFiles {
 
   /** Retired files do not count towards the limit, since they are replaced. */
   get #mayGrow(): boolean {
-    return this.#files.filter((one) => one.state !== 'retired').length < this.#limit;
+    return this.#files.filter((one) => one.state !== 'retired').length < this.limit;
   }
 
   #add(state: 'free' | 'preparing'): WalFile {
