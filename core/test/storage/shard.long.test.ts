@@ -165,6 +165,8 @@ describe('Shard', () => {
     const shard = await shardOf(storage, 't');
     const value = 'x'.repeat(100_000);
     for (let i = 0; i < 800; i++) await shard.append([batch([value])]);
+    // the last round of drops continues after the append that needed it
+    await new Promise((resolve) => setImmediate(resolve));
     const { logStart, committed } = await shard.offsets();
     expect(committed).toBe(800);
     expect(logStart).toBeGreaterThan(200);
