@@ -2,6 +2,7 @@ import { AppendFences } from './shard/append-fences.ts';
 import { AppendGuards } from './shard/append-guards.ts';
 import { ColdReads } from './shard/cold-reads.ts';
 import { storageCounters } from './shard/counters.ts';
+import { DispatchTurns } from './shard/dispatch-turns.ts';
 import { DEFAULT_TUNING, type ShardEnvironment } from './shard/environment.ts';
 import { ReaderCache } from './shard/reader-cache.ts';
 import { SpaceShortage } from './shard/space-shortage.ts';
@@ -42,5 +43,6 @@ export function shardEnvironment(
     holds: new Holds(),
     neighbors: new Map(),
     appending,
+    turns: new DispatchTurns(options.clock),
   };
 }

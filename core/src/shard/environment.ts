@@ -13,6 +13,7 @@ import type { AppendFences, AppendingLog } from './append-fences.ts';
 import type { AppendGuards } from './append-guards.ts';
 import type { SegmentRow } from './chain.ts';
 import type { ColdReads } from './cold-reads.ts';
+import type { DispatchTurns } from './dispatch-turns.ts';
 import type { ReaderCache } from './reader-cache.ts';
 import type { SpaceShortage } from './space-shortage.ts';
 
@@ -32,6 +33,7 @@ export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'polic
   readonly neighbors: Map<string, ReadonlySet<string>>;
   /** The shards that may have unsettled appends. */
   readonly appending: Set<AppendingLog & { timeOutOverdue(): void }>;
+  readonly turns: DispatchTurns;
   /** `undefined` for a single node, which owns everything. */
   readonly cluster: Cluster | undefined;
   /** Called when a shard of a topic with `archive.within` may have new records to archive. */
