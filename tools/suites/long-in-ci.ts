@@ -9,7 +9,7 @@ export const LONG_IN_CI: readonly string[] = [
   'engines/journal/test/{journal,sim/sim}',
   'engines/objects/test/{archive,copies/takeover,copies/write-once,copies/store-mistakes,forgotten-commit,pack-files,year/lost-disks}',
   'engines/objects/test/snapshots/*',
-  'test/{launcher,suites,packed/api-report,packed/oldest-node}',
+  'test/{batch-cost,launcher,suites,packed/api-report,packed/oldest-node}',
 ].map(withSuffix);
 
 export const TOO_SLOW_FOR_CI: readonly string[] = [
