@@ -1,6 +1,6 @@
 /** Handles data loss that an operator has accepted: offsets that no copy can supply become gaps. */
 import type { SegmentRow } from './chain.ts';
-import { isEmptied, isUnconfigured } from './environment.ts';
+import { isEmptied, isUnconfigured, mayStoreOn } from './environment.ts';
 import { isDamage } from './failure.ts';
 import type { ShardLog } from './log.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
@@ -17,6 +17,8 @@ export async function giveUpLosses(log: ShardLog): Promise<AbandonedRanges> {
   await log.acceptLosses();
   // the store may have lost records of the open segment too, which some engines notice only when they seal it
   await log.rollNow().catch(() => log.acceptLosses());
+  const last = log.rows.findLast(({ state, instance }) => state === 'SEALED' && isEmptied(log.environment, instance));
+  if (last !== undefined) await saveCached(log, last);
   await giveUpUnreadable(log);
   const isFrontLost = log.logStart > logStart && log.rows[0]?.base !== logStart;
   const lost = log.rows.filter((row) => row.state === 'LOST' && !before.has(row.id));
@@ -24,6 +26,23 @@ export async function giveUpLosses(log: ShardLog): Promise<AbandonedRanges> {
     ...(isFrontLost ? [{ base: logStart, end: log.logStart }] : []),
     ...lost.map(({ base, end }) => ({ base, end })),
   ];
+}
+
+/**
+ * An emptied store takes no writes until its losses are accepted, so what only a cache has of the last segment goes to
+ * another instance.
+ */
+async function saveCached(log: ShardLog, row: SegmentRow): Promise<void> {
+  const { environment, topic } = log;
+  const usable = [...environment.engines.values()].filter(
+    (one) => one.capabilities.durability !== 'none' && one.health.status === 'ok' && mayStoreOn(environment, one),
+  );
+  const to =
+    usable.find(({ name }) => name === topic.settings.engine) ??
+    usable.find(({ capabilities }) => capabilities.placement === 'cluster') ??
+    usable[0];
+  const remains = await findRemains(log, row);
+  if (to !== undefined && remains.ranges.length > 0) await salvage(log, row, remains, to.name);
 }
 
 /** Reads every sealed segment, and replaces those that are damaged or missing. */

@@ -37,8 +37,20 @@ describe.each(['objects', 'files'])('on a store of %s, accepting the loss', (kin
     await expectToSurviveKill(world, more);
   });
 
-  test('gives up cached records if the store takes no writes because it is empty', async () => {
+  test.each(['lake', 'hot'])('saves cached records from an emptied store if the topic is on %s', async (engine) => {
     const world = await emptiedWorld(kind);
+    await world.skip(7 * MINUTE);
+    await world.run(world.storage().alterTopic('t', { engine }, { allowWeakerDurability: true }));
+    await world.skip(1000);
+    expect(await world.recover('t')).toEqual([]);
+    await world.skip(2 * MINUTE);
+    await expectToSurviveKill(world, world.stored);
+  });
+
+  test('gives up what is not cached if the store takes no writes because it is empty', async () => {
+    const world = await emptiedWorld(kind);
+    const { instance, row } = world.shard('t').log.open;
+    await world.run(instance.engine.shelf.evict(row.id, { maxAgeMs: 0 }));
     await world.skip(7 * MINUTE);
     expect(await world.recover('t')).toEqual([{ shard: 0, base: 0, end: 2 }]);
     await world.skip(2 * MINUTE);
