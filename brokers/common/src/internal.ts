@@ -73,7 +73,7 @@ export { TickBudget } from './net/tick-budget.ts';
 export { TimeBudget } from './net/time-budget.ts';
 export { loadTlsFiles, type TlsFiles, type TlsWatch } from './net/tls-files.ts';
 export { deadLetterAuthorAnnotation, hasDeadLetterAuthor } from './queue/dead-letter-author.ts';
-export { holdsEarlyDeadLetters } from './queue/dead-letters.ts';
+export { holdsEarlyDeadLetters, LEAVES_QUEUE_ANNOTATION } from './queue/dead-letters.ts';
 export { firstRecords, mergeByAge, peekShards } from './queue/peek.ts';
 export { type QueueContents, QueueLookup } from './queue/queue-lookup.ts';
 export { largeQueuesOf, linkedOffsetsOf, queuesReading, retentionWarningsOf, unknownQueue } from './queue/queues.ts';

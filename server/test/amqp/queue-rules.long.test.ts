@@ -240,6 +240,56 @@ describe('dead letters that reach a separate topic before its queue is declared'
       await expect(app.assertQueue('failed')).rejects.toThrow('403');
     }));
 
+  test('stay closed to such a user in another virtual host', () =>
+    withNode(
+      { sets: [AMQP, rules({ match: 'amqp-shop.orders', deadLetterTopic: 'amqp-shop.failed' })] },
+      async (node) => {
+        await http(node, 'PUT vhosts/shop');
+        const app = await appOn(node, 'shop');
+        await app.assertQueue('orders');
+        await reject(app, 'early');
+        await lettersIn(node, 'amqp-shop.failed').toHaveLength(1);
+        await run(node, 'acl add deny app read topic amqp-shop.failed');
+        await expect(app.assertQueue('failed')).rejects.toThrow('403');
+      },
+    ));
+
+  test('are delivered despite a deny rule that the queue obeys anyway', () =>
+    withNode({ sets }, async (node) => {
+      await run(node, 'acl add deny app delete topic *');
+      const app = await appOn(node);
+      await app.assertQueue('orders');
+      await reject(app, 'early');
+      await lettersIn(node, 'amqp-.failed').toHaveLength(1);
+      await app.assertQueue('failed');
+      await nextIn(app, 'failed').toBe('early');
+    }));
+
+  test('get the shards of a rule that names their topic', () =>
+    withNode(
+      {
+        sets: [AMQP, rules({ match: 'orders', deadLetterTopic: 'amqp-dead.all' }, { match: 'amqp-dead.*', shards: 4 })],
+      },
+      async (node) => {
+        const app = await appOn(node);
+        await app.assertQueue('orders');
+        await reject(app, 'early');
+        await expect.poll(() => node.storage.topic('amqp-dead.all')?.shards, POLL_OPTIONS).toBe(4);
+      },
+    ));
+
+  test('do not keep a queue from being declared if they went to the topic of its name, and stay closed to it', () =>
+    withNode({ sets: [AMQP, rules({ match: 'orders', deadLetterTopic: 'failed' })] }, async (node) => {
+      const app = await appOn(node);
+      await app.assertQueue('orders');
+      await reject(app, 'early');
+      await lettersIn(node, 'failed').toHaveLength(1);
+      await app.assertQueue('failed');
+      expect([await app.get('failed'), detailsOf(node, 'DEAD_LETTERS_BYPASS_QUEUE').length]).toEqual([false, 1]);
+      await app.deleteQueue('failed');
+      await lettersIn(node, 'failed').toHaveLength(1);
+    }));
+
   test('are a warning if the queue uses the topic of its name', () =>
     withNode({ sets }, async (node) => {
       const app = await appOn(node);
@@ -270,8 +320,11 @@ test('a restored separate topic of unknown origin opens to users who have rules 
     expect(node.storage.topic('orders')).toBeUndefined();
   }));
 
-test('a new queue is checked against the subject that release 0.1.2 gave it, if only that one has a schema', () =>
-  withNode({ sets: [AMQP, 'defaults.valueSchema="orders.%t-value"'] }, async (node) => {
+test.each([
+  ['orders.%t-value', 'orders.amqp-.orders-value'],
+  ['%t.%t-value', 'amqp-.orders.amqp-.orders-value'],
+])('under %s, a new queue is checked against the subject of release 0.1.2, if only that exists', (pattern, older) =>
+  withNode({ sets: [AMQP, `defaults.valueSchema="${pattern}"`] }, async (node) => {
     const register = (subject, type) =>
       fetch(`${urlOf(node)}/subjects/${subject}/versions`, {
         method: 'POST',
@@ -280,12 +333,13 @@ test('a new queue is checked against the subject that release 0.1.2 gave it, if 
       });
     const publish = async (text) => send(await appOn(node), '', 'orders', text);
     await (await appOn(node)).assertQueue('orders');
-    await register('orders.amqp-.orders-value', 'object');
+    await register(older, 'object');
     await publish('{}');
     await expect(publish('[]')).rejects.toThrow();
     await register('orders.orders-value', 'array');
     await publish('[]');
-  }));
+  }),
+);
 
 test.each([
   ['before', 'read,write'],

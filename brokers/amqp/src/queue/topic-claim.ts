@@ -2,7 +2,11 @@
  * A queue claims its topic through topic annotations: a hold, which keeps the messages that the queue still needs, and
  * a guard, which enforces the queue's limits on all writers. The settings of a topic that is in use are not changed.
  */
-import { holdsEarlyDeadLetters, MAX_PRIORITY_ANNOTATION } from '@robustmq/broker-common/internal';
+import {
+  holdsEarlyDeadLetters,
+  LEAVES_QUEUE_ANNOTATION,
+  MAX_PRIORITY_ANNOTATION,
+} from '@robustmq/broker-common/internal';
 import { lagFrom, type StorageAdapter, type Topic, type TopicOverrides, type TopicSettings } from '@robustmq/core';
 import { holdAnnotations, holdOn, QUEUE_NAME_ANNOTATION } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
@@ -12,8 +16,6 @@ import type { QueueSpec } from './spec.ts';
 
 /** Set on a topic that was created for a queue. The value is the queue's id, or {@link DELETED_QUEUE}. */
 export const CREATED_FOR_ANNOTATION = 'amqp.queue';
-/** Set on a topic that took the name of a queue with a separate topic, so that the queue can be declared again. */
-export const LEAVES_QUEUE_ANNOTATION = 'amqp.leaves-name';
 const DELETED_QUEUE = 'deleted';
 /** On the topic of a deleted queue: the offset at which a later stream begins. */
 const STREAM_START_ANNOTATION = 'amqp.stream-start';

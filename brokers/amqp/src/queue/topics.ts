@@ -2,7 +2,12 @@
 
 import { createHash } from 'node:crypto';
 import type { DispatchedQueue } from '@robustmq/broker-common';
-import { holdsEarlyDeadLetters, intakeRefusal, MAX_SEPARATE_NAME_LENGTH } from '@robustmq/broker-common/internal';
+import {
+  holdsEarlyDeadLetters,
+  intakeRefusal,
+  LEAVES_QUEUE_ANNOTATION,
+  MAX_SEPARATE_NAME_LENGTH,
+} from '@robustmq/broker-common/internal';
 import {
   isStorageError,
   messageWithHint,
@@ -32,7 +37,6 @@ import {
   claimOf,
   disown,
   isCreatedFor,
-  LEAVES_QUEUE_ANNOTATION,
   release,
   restoredStarts,
   retentionOf,

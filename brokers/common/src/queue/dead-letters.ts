@@ -12,6 +12,7 @@ import {
   StorageError,
   type StoredRecord,
   type Topic,
+  type TopicOverrides,
 } from '@robustmq/core';
 import { mirrorRefusal, QUEUE_NAME_ANNOTATION, queueOfSeparateTopic } from '@robustmq/core/internal';
 import { recordsAt } from '../log/records-at.ts';
@@ -35,6 +36,8 @@ const CHUNK_BYTES = 512 * 1024;
 /** Minimum interval between warnings that dead letters cannot be written. */
 const WARN_EVERY_MS = 60_000;
 const EARLY_ANNOTATION = 'queue.created-for-dead-letters';
+/** Set on a topic that leaves its name to an AMQP queue with a separate topic, so that the queue can be declared. */
+export const LEAVES_QUEUE_ANNOTATION = 'amqp.leaves-name';
 /** The names that the AMQP broker derives: `amqp-VHOST.QUEUE`, and `amqp-.QUEUE`. */
 const QUEUE_TOPIC = /^amqp-[\w-]*\../;
 
@@ -239,11 +242,19 @@ export class DeadLetters {
     const { storage } = this.#options;
     const found = storage.topic(name);
     if (found !== undefined) return requireWritable(found);
-    const queue = queueOfSeparateTopic(name);
-    const annotations = { [EARLY_ANNOTATION]: 'true', ...(queue && { [QUEUE_NAME_ANNOTATION]: queue }) };
-    const own = QUEUE_TOPIC.test(name) ? { shards: 1, annotations } : {};
+    const own = QUEUE_TOPIC.test(name)
+      ? await this.#settingsForQueue(name)
+      : { annotations: { [LEAVES_QUEUE_ANNOTATION]: 'true' } };
     const overrides = createdBy({ storage }, undefined, name, own);
     return requireWritable(await storage.createTopic(name, { overrides }).catch(() => storage.ensureTopic(name)));
+  }
+
+  /** A stream needs a single shard, but a rule for such names may be meant for a topic that no queue reads. */
+  async #settingsForQueue(name: string): Promise<TopicOverrides> {
+    const queue = queueOfSeparateTopic(name);
+    const annotations = { [EARLY_ANNOTATION]: 'true', ...(queue && { [QUEUE_NAME_ANNOTATION]: queue }) };
+    const planned = await this.#options.storage.createTopic(name, { validateOnly: true }).catch(() => undefined);
+    return planned?.origins.shards?.startsWith('rule amqp-') ? { annotations } : { shards: 1, annotations };
   }
 
   /**

@@ -130,6 +130,7 @@ export class RecordCheck {
     const names = [subject];
     for (let at = subject.indexOf(queue); at >= 0; at = subject.indexOf(queue, at + 1))
       names.push(subject.slice(0, at) + topic.name + subject.slice(at + queue.length));
+    names.push(subject.replaceAll(queue, topic.name));
     return names.find((name) => this.#liveVersionsOf(name).versions.size > 0) ?? subject;
   }
 
