@@ -358,6 +358,24 @@ describe('a queue in a separate topic', () => {
     expect(await standby.run(PROMOTE)).toMatch(/^Warning: .*could not tell.*special characters/m);
   }, 120_000);
 
+  test('with special characters needs no warning if every topic is mirrored', async () => {
+    const { primary } = await withWaitingMessage('orders:high');
+    withoutStateAnswers();
+    await primary.addUser('mirror', 'read,describe-configs topic *', 'describe cluster');
+    const standby = await startSite([AMQP, ...following(primary, ...LOGIN, 'groups=[]', 'topics=["*"]')]);
+    const output = await standby.run(`${PROMOTE} --dry-run`).catch(({ message }) => message);
+    expect(output).toMatch(/orders_high/);
+    expect(output).not.toMatch(/special characters/);
+  }, 120_000);
+
+  test('with special characters cannot be ruled out for release 0.1.1 either', async () => {
+    const { primary } = await withWaitingMessage('orders:high');
+    const spy = vi.spyOn(SourceClient.prototype, 'mayDescribeCluster').mockResolvedValue(true);
+    onTestFinished(() => spy.mockRestore());
+    const standby = await standbyOf(primary);
+    expect(await standby.run(PROMOTE)).toMatch(/^Warning: .*could not tell.*special characters/m);
+  }, 120_000);
+
   test('cannot be ruled out if the user may not describe the cluster', async () => {
     const { primary } = await withWaitingMessage('orders');
     const standby = await standbyOf(primary, ...STATE);

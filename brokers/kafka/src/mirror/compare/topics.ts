@@ -35,6 +35,7 @@ export async function checkPatterns(source: Source, view: SourceView): Promise<F
   const hasQueues = amqp !== undefined && !(isSilent && (await client.mayDescribeCluster(view.brokers[0] ?? -1)));
   const ofQueues = hasQueues ? patterns.map((pattern) => SEPARATE_QUEUE_PREFIX + pattern) : [];
   const hidden = hasQueues ? await notCopied.stateIn(view, SEPARATE_QUEUE_PREFIX, [...config.topics]) : undefined;
+  const mayLeaveRenamed = amqp !== undefined && !hidden && !patterns.some((one) => one === '*' || one === 'amqp-*');
   const { topics } = await client.metadata([...new Set([...patterns, ...ofQueues].map(exampleOf))]);
   const denied = topics.filter(({ errorCode }) => errorCode === ERRORS.TOPIC_AUTHORIZATION_FAILED);
   const isDenied = (pattern: string): boolean => denied.some(({ name }) => name === exampleOf(pattern));
@@ -53,7 +54,7 @@ export async function checkPatterns(source: Source, view: SourceView): Promise<F
       const message = `the source may hide AMQP queues that match "${pattern}"${hidden ? '' : ', and the mirror could not tell whether messages are left in them'}. To copy them, ${remedy}`;
       return [{ check: 'topics', kind: 'note', message, ...(!hidden && { isUnchecked: true }) }];
     }
-    if (hasQueues && !hidden && /[*?]/.test(pattern) && !pattern.startsWith('amqp-')) {
+    if (mayLeaveRenamed && /[*?]/.test(pattern) && !pattern.startsWith('amqp-')) {
       const message = `the mirror could not tell whether "${pattern}" matches an AMQP queue whose name is long or has special characters. Such a queue is mirrored only if you add its topic, whose name begins with amqp-, to the source's topics`;
       return [{ check: 'topics', kind: 'note', isUnchecked: true, message }];
     }
