@@ -112,3 +112,34 @@ it.each([10, 100])('slow reads of %i KB from many partitions overlap, within the
   const some = await fetchAll(30.5 * batch.length);
   expect([some[0], some.reduce((sum, count) => sum + count)]).toEqual([1, 30]);
 });
+
+it('a batch that is larger than its read counts in full, and is dropped if it exceeds the limit', async () => {
+  const ahead = new FetchReadAhead(new VirtualClock(), 2.5 * BATCH.length);
+  const options = { maxBytes: 10, isolation: 'committed' };
+  for (let from = 0; from < 5; from++) ahead.begin(shard, from, options);
+  await settled();
+  expect(ahead.memory.used()).toBe(2 * BATCH.length);
+  const taken = await Promise.all(
+    [0, 1, 2, 3, 4].map((from) => ahead.take(shard, from, { ...options, maxBytes: 5000 })),
+  );
+  expect([taken.map((read) => read?.next), ahead.memory.used()]).toEqual([[1, 2, undefined, undefined, undefined], 0]);
+});
+
+it('nothing is read ahead after a batch that exceeds the limit of its partition', async () => {
+  const topic = await storage.createTopic('wide', { overrides: { shards: 20 } });
+  const reads = { now: 0, most: 0 };
+  for (const one of storage.shards(topic)) {
+    await one.append([makeBatch({ payload: 200_000 })]);
+    const read = one.read.bind(one);
+    one.read = async (...args) => {
+      reads.most = Math.max(reads.most, ++reads.now);
+      await client.clock.advance(1);
+      return read(...args).finally(() => reads.now--);
+    };
+  }
+  const request = fetchOne('wide', 0, { partitionMaxBytes: 100_000, maxBytes: 50 << 20 });
+  const [{ partitions }] = request.topics;
+  request.topics[0].partitions = Array.from({ length: 20 }, (_, partition) => ({ ...partitions[0], partition }));
+  const { responses } = await client.call(1, 11, request);
+  expect([responses[0].partitions.filter(({ records }) => records.length > 0).length, reads.most]).toEqual([20, 1]);
+});

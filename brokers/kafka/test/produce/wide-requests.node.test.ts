@@ -29,7 +29,7 @@ async function gatedNode(shards) {
   const engines = new Map([['memory', await openInstanceOf({ ...memoryEngine, open }, 'memory', meta)]]);
   const { storage } = await openNode({ meta, engines });
   onTestFinished(() => storage.close());
-  const topic = await storage.createTopic('t', { overrides: { shards } });
+  const topic = await storage.createTopic('t', { overrides: { shards, maxMessageBytes: 4 << 20 } });
   return { storage, topic, gates, calls, client: new CoreClient({}, { storage }) };
 }
 
@@ -124,4 +124,32 @@ test('a consumer that keeps up with 300 partitions is answered in the tick in wh
   expect(client.frames).toHaveLength(1);
   const [{ partitions: answers }] = (await client.answer(FETCH, 12)).responses;
   expect(answers.filter(({ records, highWatermark }) => records.length > 0 && highWatermark === 1)).toHaveLength(300);
+});
+
+test('two batches for one partition keep their order if the first takes long to check', async () => {
+  const { client } = await gatedNode(2);
+  const batches = [batch(['v'.repeat(2_000_000)]), batch(['other']), batch(['last'])];
+  const request = requestOf([0, 1, 0], 0, () => batches.shift());
+  client.send(PRODUCE, 9, request);
+  expect(await offsetsOf(client)).toEqual([0, 0, 1]);
+});
+
+test('a full response opens its remaining shards together, to report their offsets', async () => {
+  const { storage, topic, client } = await gatedNode(200);
+  client.send(PRODUCE, 9, requestOf([0], 0));
+  await offsetsOf(client);
+  const calls = { now: 0, most: 0 };
+  for (const shard of storage.shards(topic)) {
+    const offsets = shard.offsets.bind(shard);
+    shard.offsets = () => {
+      calls.most = Math.max(calls.most, ++calls.now);
+      return offsets().finally(() => calls.now--);
+    };
+  }
+  const partitions = indexes(200).map((partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 1000 }));
+  const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 1, isolationLevel: 0, forgottenTopicsData: [] };
+  const { responses } = await client.call(FETCH, 12, { ...request, topics: [{ topic: 't', partitions }] });
+  expect(responses[0].partitions.map(({ highWatermark }) => highWatermark)).toEqual([1, ...Array(199).fill(0)]);
+  expect(calls.most).toBeGreaterThan(100);
+  expect(calls.most).toBeLessThan(132);
 });
