@@ -1,5 +1,5 @@
 /** A queue that allocates nothing, because its items link to each other. An item is in one queue, once. */
-export class LinkedQueue<Item extends { behind: Item | undefined }> {
+export class LinkedQueue<Item extends { behind?: Item | undefined }> {
   first: Item | undefined;
   last: Item | undefined;
   size = 0;

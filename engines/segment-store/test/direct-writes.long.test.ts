@@ -39,8 +39,6 @@ describe('a large append', () => {
     expect(settled).toEqual([1, 2, 3, 4, 5, 6]);
     // the appends that queued behind the first large one were written together
     expect([counter.value, engine.usage().tailBytes]).toEqual([2 * LARGE + 3 * SMALL, tailBytes]);
-    // in the same turn, the next two would also queue behind that write
-    await new Promise((resolve) => setImmediate(resolve));
     void append(LARGE);
     void append(SMALL);
     expect(await writer.seal()).toEqual({ end: 8 });

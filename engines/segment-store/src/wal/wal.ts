@@ -15,7 +15,7 @@ import type { WalWorker } from './wal-worker.ts';
 export interface Pending {
   /** End position of its entry in the log. */
   end: number;
-  behind: Pending | undefined;
+  behind?: Pending | undefined;
   durable(): void;
   failed(error: StorageError): void;
 }
