@@ -17,8 +17,6 @@ export async function giveUpLosses(log: ShardLog): Promise<AbandonedRanges> {
   await log.acceptLosses();
   // the store may have lost records of the open segment too, which some engines notice only when they seal it
   await log.rollNow().catch(() => log.acceptLosses());
-  const last = log.rows.findLast(({ state, instance }) => state === 'SEALED' && isEmptied(log.environment, instance));
-  if (last !== undefined) await saveCached(log, last);
   await giveUpUnreadable(log);
   const isFrontLost = log.logStart > logStart && log.rows[0]?.base !== logStart;
   const lost = log.rows.filter((row) => row.state === 'LOST' && !before.has(row.id));
@@ -29,49 +27,40 @@ export async function giveUpLosses(log: ShardLog): Promise<AbandonedRanges> {
 }
 
 /**
- * An emptied store takes no writes until its losses are accepted, so what only a cache has of the last segment goes to
- * another instance.
+ * Reads every sealed segment, and replaces those that are damaged or missing. On an emptied store, whatever is readable
+ * comes from a cache, which other shards share and which must therefore not be evicted.
  */
-async function saveCached(log: ShardLog, row: SegmentRow): Promise<void> {
-  const { environment, topic } = log;
-  const usable = [...environment.engines.values()].filter(
-    (one) => one.capabilities.durability !== 'none' && one.health.status === 'ok' && mayStoreOn(environment, one),
-  );
-  const to =
-    usable.find(({ name }) => name === topic.settings.engine) ??
-    usable.find(({ capabilities }) => capabilities.placement === 'cluster') ??
-    usable[0];
-  const remains = await findRemains(log, row);
-  if (to !== undefined && remains.ranges.length > 0) await salvage(log, row, remains, to.name);
-}
-
-/** Reads every sealed segment, and replaces those that are damaged or missing. */
 async function giveUpUnreadable(log: ShardLog): Promise<void> {
   for (const row of [...log.rows]) {
     if (row.state !== 'SEALED' || (row.end <= log.logStart && row.endState !== undefined)) continue;
-    if (await isReadable(log, row)) continue;
+    const isGone = isEmptied(log.environment, row.instance);
+    if (!isGone && (await isReadable(log, row))) continue;
     const remains = await findRemains(log, row);
-    if (remains.ranges.length > 0)
-      await salvage(
-        log,
-        row,
-        remains,
-        isEmptied(log.environment, row.instance) ? log.topic.settings.engine : row.instance,
-      );
+    if (remains.ranges.length > 0) await salvage(log, row, remains, isGone ? healthyInstance(log) : row.instance);
     else if (await leaveOffsetGap(log, row)) await log.recorder.deleteUnused(row);
   }
   // these would wait for a manifest, which that store refuses while it lacks them
-  for (const row of log.deleting)
-    if (isEmptied(log.environment, row.instance) && !(await isReadable(log, row))) await log.recorder.deleteUnused(row);
+  for (const row of log.deleting) if (isEmptied(log.environment, row.instance)) await log.recorder.deleteUnused(row);
   log.repairs.forgetDamage();
+}
+
+/** An emptied store takes no writes until its losses are accepted, so what is saved from it goes elsewhere. */
+function healthyInstance({ environment, topic: { settings } }: ShardLog): string {
+  const usable = [...environment.engines.values()].filter(
+    (one) => one.capabilities.durability !== 'none' && one.health.status === 'ok' && mayStoreOn(environment, one),
+  );
+  const best =
+    usable.find(({ name }) => name === settings.engine) ??
+    usable.find(({ capabilities }) => capabilities.placement === 'cluster') ??
+    usable[0];
+  return best?.name ?? settings.engine;
 }
 
 async function isReadable(log: ShardLog, row: SegmentRow): Promise<boolean> {
   if (isUnconfigured(log.environment, row.instance)) return false;
   try {
     // this writes a newly sealed segment to its final place, which saves the records that only a cache still has
-    if (!isEmptied(log.environment, row.instance))
-      await log.environment.engines.get(row.instance)?.engine.shelf?.place(row.id);
+    await log.environment.engines.get(row.instance)?.engine.shelf?.place(row.id);
     await bypassCaches(log, row);
     await useSegment(log, row, (reader) => reader.state());
     for await (const _chunk of readRows(log, [row], {})); // each read verifies its data

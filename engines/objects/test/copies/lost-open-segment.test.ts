@@ -1,4 +1,5 @@
 /** The store loses the records of an open segment while its node runs. */
+import { encodeBatch } from '@robustmq/core';
 import { describe, expect, test } from 'vitest';
 import { lakeWorld } from '../year/lake-world.ts';
 import { MINUTE } from '../year/skipping-clock.ts';
@@ -45,6 +46,24 @@ describe.each(['objects', 'files'])('on a store of %s, accepting the loss', (kin
     expect(await world.recover('t')).toEqual([]);
     await world.skip(2 * MINUTE);
     await expectToSurviveKill(world, world.stored);
+  });
+
+  test('saves the cached records of topics that shared a write', async () => {
+    const world = await lakeWorld(kind);
+    const names = ['a', 'b', 'c'];
+    for (const name of names) await world.create(name, { engine: 'lake' });
+    await world.skip(MINUTE);
+    const record = (value) => encodeBatch([{ timestamp: 1, key: null, value: Buffer.from(value) }]);
+    for (const value of ['first', 'second'])
+      await world.run(Promise.all(names.map((name) => world.shard(name).append([record(value)]))));
+    for (const name of names) await world.read(name);
+    world.bucket.objects.clear();
+    await world.skip(7 * MINUTE);
+    for (const name of names) expect(await world.recover(name)).toEqual([]);
+    await world.skip(2 * MINUTE);
+    await world.restart();
+    for (const name of names) expect(await world.read(name)).toEqual(['0:first', '1:second']);
+    world.cluster.kill();
   });
 
   test('gives up what is not cached if the store takes no writes because it is empty', async () => {
