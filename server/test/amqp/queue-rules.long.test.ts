@@ -254,15 +254,14 @@ describe('dead letters that reach a separate topic before its queue is declared'
       },
     ));
 
-  test('are delivered despite a deny rule that the queue obeys anyway', () =>
+  test("stay closed if the deny rule also covers the queue's name, since a queue can expire with them", () =>
     withNode({ sets }, async (node) => {
       await run(node, 'acl add deny app delete topic *');
       const app = await appOn(node);
       await app.assertQueue('orders');
       await reject(app, 'early');
       await lettersIn(node, 'amqp-.failed').toHaveLength(1);
-      await app.assertQueue('failed');
-      await nextIn(app, 'failed').toBe('early');
+      await expect(app.assertQueue('failed', { expires: 100 })).rejects.toThrow('403');
     }));
 
   test('get the shards of a rule that names their topic', () =>

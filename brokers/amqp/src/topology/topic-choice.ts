@@ -1,6 +1,6 @@
 import { Access } from '@robustmq/broker-common';
 import { createdBy, holdsEarlyDeadLetters, LEAVES_NAME, mayReadAndWrite } from '@robustmq/broker-common/internal';
-import { isStorageError, type Operation } from '@robustmq/core';
+import { isStorageError } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import type { TopicChoice } from '../model/stored-queue.ts';
 import { restoredStarts } from '../queue/topic-claim.ts';
@@ -33,14 +33,12 @@ export async function chooseTopic(
       return { topicAnnotations: LEAVES_NAME };
     return { topicAnnotations: createdBy(client.ctx, imported ? undefined : client.principal, topic).annotations };
   };
-  if (usual !== queue && isDeniedEarlyLetters(client, queue, usual, ['read'])) throw client.refusal('queue', queue);
+  if (usual !== queue && isDeniedEarlyLetters(client, usual)) throw client.refusal('queue', queue);
   if (usual !== queue || !needsSeparateTopic(client, queue, imported)) return annotated(usual);
   const separateTopic = separateTopicNameOf(queue);
   if (store.isForeignTopic(separateTopic) && !(isRestored(client, separateTopic) && mayUse(client, separateTopic)))
     throw client.refusal('queue', queue);
-  // the queue's operations are checked under its own name, so a deny rule for this topic applies here or never
-  if (isDeniedEarlyLetters(client, queue, separateTopic, ['create', 'read', 'write', 'delete']))
-    throw client.refusal('queue', queue);
+  if (isDeniedEarlyLetters(client, separateTopic)) throw client.refusal('queue', queue);
   try {
     await storage.requireFeature?.('amqp-separate-topics');
   } catch (err) {
@@ -71,18 +69,12 @@ function needsSeparateTopic(client: ClientContext, name: string, imported: Impor
   return imported?.isAmqpOnly || (client.hasPermission && !mayReadAndWrite(ctx.authorizer, principal, topic));
 }
 
-/** Whether a deny rule singles out the topic. One that also matches the queue's name says nothing about the letters. */
-function isDeniedEarlyLetters(
-  { ctx: { storage, accessControl }, principal }: ClientContext,
-  queue: string,
-  name: string,
-  operations: readonly Operation[],
-): boolean {
+/** A queue can expire or be purged with the letters, so any deny rule for the topic keeps its user from taking it. */
+function isDeniedEarlyLetters({ ctx: { storage, accessControl }, principal }: ClientContext, name: string): boolean {
   const topic = storage.topic(name);
   if (topic === undefined || !holdsEarlyDeadLetters(topic) || !(accessControl instanceof Access)) return false;
-  const isDenied = (operation: Operation, name: string): boolean =>
-    accessControl.isDenied(principal, operation, { type: 'topic', name });
-  return operations.some((operation) => isDenied(operation, name) && !isDenied(operation, queue));
+  const operations = ['create', 'read', 'write', 'delete'] as const;
+  return operations.some((operation) => accessControl.isDenied(principal, operation, { type: 'topic', name }));
 }
 
 /** Only rules and roles apply to a topic, as opposed to a queue. */
