@@ -26,17 +26,13 @@ export async function giveUpLosses(log: ShardLog): Promise<AbandonedRanges> {
   ];
 }
 
-/**
- * Reads every sealed segment, and replaces those that are damaged or missing. On an emptied store, whatever is readable
- * comes from a cache, which other shards share and which must therefore not be evicted.
- */
+/** Replaces each sealed segment that its store cannot supply with what caches and local copies have of it. */
 async function giveUpUnreadable(log: ShardLog): Promise<void> {
   for (const row of [...log.rows]) {
     if (row.state !== 'SEALED' || (row.end <= log.logStart && row.endState !== undefined)) continue;
-    const isGone = isEmptied(log.environment, row.instance);
-    if (!isGone && (await isReadable(log, row))) continue;
+    if (await isStored(log, row)) continue;
     const remains = await findRemains(log, row);
-    if (remains.ranges.length > 0) await salvage(log, row, remains, isGone ? healthyInstance(log) : row.instance);
+    if (remains.ranges.length > 0) await salvage(log, row, remains, instanceFor(log, row));
     else if (await leaveOffsetGap(log, row)) await log.recorder.deleteUnused(row);
   }
   // these would wait for a manifest, which that store refuses while it lacks them
@@ -45,7 +41,8 @@ async function giveUpUnreadable(log: ShardLog): Promise<void> {
 }
 
 /** An emptied store takes no writes until its losses are accepted, so what is saved from it goes elsewhere. */
-function healthyInstance({ environment, topic: { settings } }: ShardLog): string {
+function instanceFor({ environment, topic: { settings }, where }: ShardLog, row: SegmentRow): string {
+  if (!isEmptied(environment, row.instance)) return row.instance;
   const usable = [...environment.engines.values()].filter(
     (one) => one.capabilities.durability !== 'none' && one.health.status === 'ok' && mayStoreOn(environment, one),
   );
@@ -53,11 +50,13 @@ function healthyInstance({ environment, topic: { settings } }: ShardLog): string
     usable.find(({ name }) => name === settings.engine) ??
     usable.find(({ capabilities }) => capabilities.placement === 'cluster') ??
     usable[0];
-  return best?.name ?? settings.engine;
+  const instance = best?.name ?? settings.engine;
+  environment.logger.warn({ shard: where, segment: row.id, instance }, 'cached records are saved on another instance');
+  return instance;
 }
 
-async function isReadable(log: ShardLog, row: SegmentRow): Promise<boolean> {
-  if (isUnconfigured(log.environment, row.instance)) return false;
+async function isStored(log: ShardLog, row: SegmentRow): Promise<boolean> {
+  if (isUnconfigured(log.environment, row.instance) || isEmptied(log.environment, row.instance)) return false;
   try {
     // this writes a newly sealed segment to its final place, which saves the records that only a cache still has
     await log.environment.engines.get(row.instance)?.engine.shelf?.place(row.id);

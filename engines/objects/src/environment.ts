@@ -51,4 +51,6 @@ export interface Environment {
   deletable(): Promise<void>;
   /** Evicts an object from the cache, or the append to a file that begins at `from`. */
   forget(object: string, from?: number): void;
+  /** Like `forget`, unless the cache has the only copy. @throws SEGMENT_LOST or CORRUPT in that case, IO_ERROR */
+  forgetIfStored(object: string, from?: number): Promise<void>;
 }

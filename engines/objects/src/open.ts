@@ -223,6 +223,11 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
         pieces.drop(key);
         indexes.drop(key);
       },
+      forgetIfStored: async (object, from) => {
+        const key = appendedKey(names.keyOf(object), from);
+        if (pieces.holds(key)) await reads.getRange(key, 0, 1, { priority: 'upkeep' });
+        environment.forget(object, from);
+      },
     };
     const keep = (key: string, body: Uint8Array): void => pieces.put(key, [body]);
     const target =

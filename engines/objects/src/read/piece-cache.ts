@@ -117,6 +117,11 @@ export class PieceCache {
     this.#cache.add(new Run(this.#serial++, key, 0, chunks));
   }
 
+  /** Whether any part of the object is cached. */
+  holds(key: string): boolean {
+    return this.#cache.holds(key);
+  }
+
   /** Evicts an object. */
   drop(key: string): void {
     this.#cache.drop(key);

@@ -30,6 +30,10 @@ export class RunCache {
     return run;
   }
 
+  holds(key: string): boolean {
+    return this.#objects.has(key);
+  }
+
   /** The run must start at a piece boundary, and end at one or at the end of the object. */
   add(run: Run): void {
     if (run.bytes === 0 || run.bytes > this.#limit) return;

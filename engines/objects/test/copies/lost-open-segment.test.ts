@@ -4,12 +4,14 @@ import { describe, expect, test } from 'vitest';
 import { lakeWorld } from '../year/lake-world.ts';
 import { MINUTE } from '../year/skipping-clock.ts';
 
-async function emptiedWorld(kind: string) {
+async function emptiedWorld(kind: string, { isCached = true } = {}) {
   const world = await lakeWorld(kind);
   await world.create('t', { engine: 'lake' });
   await world.skip(MINUTE);
   const stored = [...(await world.write('t', ['first'])), ...(await world.write('t', ['second']))];
   await world.read('t');
+  const { instance, row } = world.shard('t').log.open;
+  if (!isCached) await world.run(instance.engine.shelf.evict(row.id, { maxAgeMs: 0 }));
   world.bucket.objects.clear();
   return { ...world, stored };
 }
@@ -30,9 +32,7 @@ describe.each(['objects', 'files'])('on a store of %s, accepting the loss', (kin
   });
 
   test('gives up only the records that are no longer cached', async () => {
-    const world = await emptiedWorld(kind);
-    const { instance, row } = world.shard('t').log.open;
-    await world.run(instance.engine.shelf.evict(row.id, { maxAgeMs: 0 }));
+    const world = await emptiedWorld(kind, { isCached: false });
     const more = await world.write('t', ['third']);
     expect(await world.recover('t')).toEqual([{ shard: 0, base: 0, end: 2 }]);
     await expectToSurviveKill(world, more);
@@ -66,10 +66,27 @@ describe.each(['objects', 'files'])('on a store of %s, accepting the loss', (kin
     world.cluster.kill();
   });
 
+  test('saves the cached records of sealed segments before the node has noticed the loss', async () => {
+    const world = await lakeWorld(kind);
+    const stored = {};
+    for (const name of ['a', 'b']) await world.create(name, { engine: 'lake' });
+    await world.skip(MINUTE);
+    for (const name of ['a', 'b']) {
+      stored[name] = await world.write(name, ['first', 'second']);
+      await world.run(world.shard(name).log.rollNow());
+    }
+    await world.skip(7 * MINUTE);
+    for (const name of ['a', 'b']) await world.read(name);
+    world.bucket.objects.clear();
+    for (const name of ['a', 'b']) expect(await world.recover(name)).toEqual([]);
+    await world.skip(2 * MINUTE);
+    await world.restart();
+    for (const name of ['a', 'b']) expect(await world.read(name)).toEqual(stored[name]);
+    world.cluster.kill();
+  });
+
   test('gives up what is not cached if the store takes no writes because it is empty', async () => {
-    const world = await emptiedWorld(kind);
-    const { instance, row } = world.shard('t').log.open;
-    await world.run(instance.engine.shelf.evict(row.id, { maxAgeMs: 0 }));
+    const world = await emptiedWorld(kind, { isCached: false });
     await world.skip(7 * MINUTE);
     expect(await world.recover('t')).toEqual([{ shard: 0, base: 0, end: 2 }]);
     await world.skip(2 * MINUTE);
