@@ -59,6 +59,7 @@ import { registerStorageGauges } from './storage-metrics.ts';
 import type { Appended, EngineInstance, StorageOptions, StorageStatus } from './storage-options.ts';
 import { StoragePolicy } from './storage-policy.ts';
 import { storageStatus } from './storage-status.ts';
+import { lossAcceptedAt } from './topics/accepted-loss.ts';
 import { TopicChanges, unknownTopic } from './topics/changes.ts';
 import { droppedBytes } from './topics/dropped-segments.ts';
 import { type DeleteOptions, Holds } from './topics/hold.ts';
@@ -511,6 +512,10 @@ class NodeStorage implements InternalStorage {
     const lostRanges: { shard: number; base: number; end: number }[] = [];
     for (const shard of this.shards(topic))
       for (const gap of (await shard.acceptLosses?.()) ?? []) lostRanges.push({ shard: shard.index, ...gap });
+    if (lostRanges.length > 0 && !topic.internal)
+      await this.#changes.alter(topicName, lossAcceptedAt(this.#environment.clock.wall()), {
+        allowWeakerDurability: true,
+      });
     this.#cluster.monitor?.refresh();
     // an unconfigured engine may no longer be needed
     if (this.#background.absent.size > 0) this.#background.run('scan');

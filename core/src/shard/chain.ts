@@ -78,6 +78,8 @@ export interface SegmentRow {
   readonly movedTo?: string;
   /** For a LOST segment: a restore skipped these offsets. Producers and open transactions continue after them. */
   readonly skipped?: true;
+  /** For a LOST segment: it had been sealed, so `aborted` and `uncommitted` stand in for its markers. */
+  readonly hasOutcomes?: true;
   /** The segment was archived because of its age. It moves back when the topic is no longer archived. */
   readonly archived?: boolean;
   /** The shard state at `end` in base64, if it is small. Avoids replaying the segment before appends can continue. */
@@ -276,6 +278,11 @@ export function firstAppendAt({ firstAppendTs, appendMinTs, appendMaxTs }: Segme
   return firstAppendTs ?? appendMinTs ?? appendMaxTs;
 }
 
+/** The row of a segment whose records are gone. The end of an open segment is unknown. */
+export function lostRow(row: SegmentRow): SegmentRow {
+  return { ...row, state: 'LOST', ...(isUnsealed(row) ? { end: -1 } : { hasOutcomes: true }) };
+}
+
 export function segmentInfoOf(row: SegmentRow): SegmentInfo {
   return {
     id: row.id,
@@ -287,6 +294,7 @@ export function segmentInfoOf(row: SegmentRow): SegmentInfo {
     bytes: row.bytes,
     ...(row.reset && { reset: row.reset }),
     ...(row.skipped && { skipped: true }),
+    ...(row.hasOutcomes && { outcomes: { aborted: row.aborted ?? [], uncommitted: row.uncommitted ?? [] } }),
     ...(row.movedTo !== undefined && { movedTo: row.movedTo }),
     ...(row.appendMaxTs > 0 && { appendedAt: row.appendMaxTs }),
     ...(row.kept === true && row.deleteAfter !== undefined ? { keptUntil: row.deleteAfter } : {}),

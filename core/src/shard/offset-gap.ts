@@ -1,4 +1,4 @@
-import type { SegmentRow } from './chain.ts';
+import { lostRow, type SegmentRow } from './chain.ts';
 import type { LogView } from './log-view.ts';
 
 /**
@@ -7,8 +7,7 @@ import type { LogView } from './log-view.ts';
  * @returns false if the row has been replaced in the meantime
  */
 export async function leaveOffsetGap(log: LogView, row: SegmentRow): Promise<boolean> {
-  const lost: SegmentRow = { ...row, state: 'LOST' };
-  const changed = await log.change(() => (log.rows.includes(row) ? { puts: [lost] } : undefined));
+  const changed = await log.change(() => (log.rows.includes(row) ? { puts: [lostRow(row)] } : undefined));
   if (!changed) return false;
   log.environment.counters.lostOffsets.value += row.end - row.base;
   log.environment.readers.drop(row.id);

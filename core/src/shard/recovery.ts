@@ -9,11 +9,13 @@ import { nodeDown } from '../cluster/errors.ts';
 import { deletionTime, timeToStore } from '../deletion-clock.ts';
 import type { SegmentReader } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';
+import type { Producers } from '../producer-state/producers.ts';
 import { ShardState } from '../producer-state/shard-state.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { MAX_ABORTED } from '../transactions/aborted.ts';
+import { OpenTransactions } from '../transactions/open.ts';
 import { shortSegmentError } from './acknowledged-end.ts';
-import { type HeadRow, isUnsealed, liveSegments, type SegmentRow, SegmentStats } from './chain.ts';
+import { type HeadRow, isUnsealed, liveSegments, lostRow, type SegmentRow, SegmentStats } from './chain.ts';
 import { instanceOf, isUnconfigured, openSealed, remoteDiskOf, type ShardEnvironment } from './environment.ts';
 import { readableChunks, unlessDamaged } from './readable.ts';
 import { type CheckpointState, decodeSegmentCheckpoint } from './segment-checkpoint.ts';
@@ -150,14 +152,13 @@ async function settle(
   }
   // give-up.ts stores it again
   if (options.acceptLoss && options.hasLocalCopy) return row;
-  if (options.acceptLoss && isUnconfigured(environment, row.instance))
-    return { ...row, state: 'LOST', end: isUnsealed(row) ? -1 : row.end };
+  if (options.acceptLoss && isUnconfigured(environment, row.instance)) return lostRow(row);
   const instance = instanceOf(environment, row.instance);
   const mediumGone = isGivenUp || instance.engine.incarnation !== row.incarnation;
   const mayLose = isGivenUp || instance.capabilities.durability === 'none' || options.acceptLoss;
   if (!isUnsealed(row)) {
     if (!mediumGone || !mayLose) return row; // a read will report any loss
-    return { ...row, state: 'LOST' };
+    return lostRow(row);
   }
   if (!mediumGone) {
     try {
@@ -312,7 +313,7 @@ export async function stateAtEnd(
   { endStates, acceptLoss }: { readonly endStates?: EndStates; readonly acceptLoss: boolean },
 ): Promise<ShardState> {
   const newest = liveSegments(rows).findLast(({ skipped }) => !skipped);
-  if (newest?.state !== 'SEALED') return new ShardState();
+  if (newest?.state !== 'SEALED') return stateAfterGap(newest?.hasOutcomes && newest);
   const known = endStates?.get(newest.id);
   if (known !== undefined) return known;
   if (newest.endState !== undefined) return ShardState.decode(Buffer.from(newest.endState, 'base64'), newest.id);
@@ -328,8 +329,13 @@ export async function stateAtEnd(
   // as in a read, the archive stands in for a local copy that fails
   const copied = copy && (await stateAfter(copy).catch(() => undefined));
   if (copied !== undefined || !acceptLoss) return copied ?? (await stateAfter(newest));
-  if (isUnconfigured(environment, newest.instance)) return new ShardState();
-  return (await unlessDamaged(stateAfter(newest, replayReadable))) ?? new ShardState();
+  if (isUnconfigured(environment, newest.instance)) return stateAfterGap(newest);
+  return stateAfterGap(newest, (await unlessDamaged(stateAfter(newest, replayReadable)))?.producers);
+}
+
+/** Transactions that are known to be open after lost records stay open, so that their markers decide on them. */
+export function stateAfterGap(row: Pick<SegmentRow, 'uncommitted'> | undefined, producers?: Producers): ShardState {
+  return new ShardState(producers, OpenTransactions.of(row?.uncommitted ?? []));
 }
 
 function toSegmentLostError(error: unknown, row: SegmentRow): unknown {

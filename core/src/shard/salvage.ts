@@ -7,7 +7,7 @@ import { StorageError } from '../errors.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { abortedIn, type BegunTransaction } from '../transactions/aborted.ts';
 import { epochStarts, type SegmentRow } from './chain.ts';
-import { instanceOf, isUnconfigured, ownDisk } from './environment.ts';
+import { instanceOf, isUnconfigured, openSealed, ownDisk } from './environment.ts';
 import type { LogView } from './log-view.ts';
 import { isSpareCopy } from './moved-segments.ts';
 import { type Range, readableChunks, readableRanges, type Source, unlessDamaged } from './readable.ts';
@@ -40,9 +40,14 @@ export function sourceOf(log: LogView, row: SegmentRow): Source {
   return { base: row.base, end: row.end, read };
 }
 
-/** Makes the next reads of the segment see what its store had at most `maxAgeMs` ago. */
+/**
+ * Makes the next reads of the segment see what its store had at most `maxAgeMs` ago.
+ * @throws SEGMENT_LOST if only a cache has it, from which {@link findRemains} can then read it
+ */
 export async function bypassCaches({ environment }: LogView, row: SegmentRow, maxAgeMs = 0): Promise<void> {
   await environment.engines.get(row.instance)?.engine.shelf?.evict?.(row.id, { maxAgeMs });
+  // the open reader may still reach cached records that a new one cannot
+  await (await openSealed(environment, row)).close();
   environment.readers.drop(row.id);
 }
 
@@ -185,7 +190,7 @@ async function* wholeRange(sources: readonly Source[], range: Range, where: stri
   if (at !== range.end) throw new StorageError('CORRUPT', `offset ${at} became unreadable during a repair`, { where });
 }
 
-/** The segment before a gap lists the transactions to hide, since their markers may be in the gap. */
+/** The segment before a gap lists the transactions to hide in an archive, which has no rows for gaps. */
 function withGaps(log: LogView, row: SegmentRow, parts: readonly SegmentRow[]): SegmentRow[] {
   const rows: SegmentRow[] = [];
   for (const [index, before] of [log.rows.find(({ end }) => end === row.base), ...parts].entries()) {
@@ -194,7 +199,8 @@ function withGaps(log: LogView, row: SegmentRow, parts: readonly SegmentRow[]): 
     else if (before !== undefined && index > 0) rows.push(before);
     if (base === end) continue;
     const slice = sliceOf(row, { base, end });
-    rows.push({ ...slice, ...gapAfter(slice, log.recorder.takeSeq()), base, end });
+    const open = end < row.end && { uncommitted: uncommittedAt(log, row, end) };
+    rows.push({ ...slice, ...open, ...gapAfter(slice, log.recorder.takeSeq()), base, end, hasOutcomes: true });
   }
   return rows;
 }

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import { RobustError, StorageError } from '../errors.ts';
 import type { MirrorRow, Promoted } from '../mirror/state.ts';
+import type { GapOutcomes } from '../transactions/aborted.ts';
 
 const MAGIC = 'robustmq snapshot';
 /** Only scheduled snapshots need version 2. */
@@ -112,6 +113,8 @@ export interface SavedSegment {
   readonly lost?: true;
   /** @internal See `SegmentRow.skipped`. */
   readonly skipped?: true;
+  /** @internal See `SegmentRow.hasOutcomes`. */
+  readonly outcomes?: GapOutcomes;
   /** It stands for a range of offsets that an archive lists, and has no chunks. */
   readonly archived?: true;
   /** @internal See `SegmentRow.reset`. */

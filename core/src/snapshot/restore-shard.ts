@@ -15,11 +15,12 @@ import { resetRow, resetState } from '../mirror/reset.ts';
 import { ShardState } from '../producer-state/shard-state.ts';
 import { type EpochStart, type HeadRow, type SegmentRow, SegmentStats, segmentId } from '../shard/chain.ts';
 import { unlessDamaged } from '../shard/readable.ts';
-import { replaySegment, sealedRow } from '../shard/recovery.ts';
+import { replaySegment, sealedRow, stateAfterGap } from '../shard/recovery.ts';
 import { withReader } from '../shard/with-reader.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { configOn } from '../topics/segment-configs.ts';
 import { isArchiveTier } from '../topics/tiers.ts';
+import type { GapOutcomes } from '../transactions/aborted.ts';
 import type { Random } from '../world.ts';
 import { ArchivedParts } from './archived-parts.ts';
 import type { SnapshotFolder } from './folder.ts';
@@ -75,7 +76,7 @@ export async function restoreShard(
   // the coordinators may have ended the transactions that are open in a stale shard, so nobody would end them again
   const skipped = bounds.staleSince === undefined && ({ skipped: true } as const);
   const fillTo = (end: number, like: Part): void => {
-    const { skipped: _, ...gap } = like;
+    const { skipped: _, outcomes: __, ...gap } = like;
     if (chain.end < Math.min(end, bounds.end))
       chain.addGap({ ...gap, base: chain.end, end: Math.min(end, bounds.end) });
     if (chain.end < end) chain.addGap({ ...gap, ...skipped, base: chain.end, end });
@@ -140,14 +141,21 @@ class Chain {
     return this.rows.at(-1)?.end ?? this.#start;
   }
 
-  /** Markers may have been lost in the gap, so transactions open before it count as aborted and block no reader. */
+  /** Without its outcomes, transactions that are open before the gap count as aborted and block no reader. */
   addGap(segment: SavedSegment): void {
-    this.rows.push({ ...this.#row(segment), ...(segment.skipped && { skipped: true }) });
-    if (!segment.skipped) this.forgetState();
+    const { skipped, outcomes } = segment;
+    const openFrom = outcomes?.uncommitted[0]?.first;
+    this.rows.push({
+      ...this.#row(segment),
+      ...(skipped && { skipped }),
+      ...(outcomes && { ...outcomes, hasOutcomes: true }),
+      ...(openFrom !== undefined && { openFrom }),
+    });
+    if (!skipped) this.forgetState(outcomes);
   }
 
-  forgetState(): void {
-    this.#state = new ShardState();
+  forgetState(kept?: GapOutcomes): void {
+    this.#state = stateAfterGap(kept);
     this.#adopted = undefined;
   }
 

@@ -16,12 +16,19 @@ export interface AbortedTransaction {
 
 export type BegunTransaction = Omit<AbortedTransaction, 'last'>;
 
+/** What is known of the transactions in a gap: those aborted in it, and those still open at its end. */
+export interface GapOutcomes {
+  readonly aborted: readonly AbortedTransaction[];
+  readonly uncommitted: readonly BegunTransaction[];
+}
+
 /** A row of the chain, or a segment of an archive. */
 interface Segment {
   readonly base: number;
   readonly end: number;
   readonly state?: string;
   readonly skipped?: true;
+  readonly hasOutcomes?: true;
   readonly aborted?: readonly AbortedTransaction[];
   readonly uncommitted?: readonly BegunTransaction[];
 }
@@ -48,7 +55,8 @@ export function abortedIn(
       before &&= { ...before, end: row.end };
       continue;
     }
-    if (before !== undefined && (row.state === 'LOST' || row.base > before.end)) take(abortedByDataLoss(before));
+    const lacksMarkers = row.state === 'LOST' && !row.hasOutcomes;
+    if (before !== undefined && (lacksMarkers || row.base > before.end)) take(abortedByDataLoss(before));
     if (row.aborted !== undefined) take(row.aborted);
     before = row;
   }

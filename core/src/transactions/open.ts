@@ -20,6 +20,13 @@ export class OpenTransactions {
    */
   #open: Map<number, OpenTransaction> | undefined;
 
+  /** @param all oldest first */
+  static of(all: readonly BegunTransaction[]): OpenTransactions {
+    const made = new OpenTransactions();
+    if (all.length > 0) made.#open = new Map(all.map(({ producerId, first }) => [producerId, { first, epoch: -1 }]));
+    return made;
+  }
+
   get size(): number {
     return this.#open?.size ?? 0;
   }

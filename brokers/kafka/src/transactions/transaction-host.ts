@@ -1,7 +1,7 @@
 import { type HostOptions, StateHost } from '@robustmq/broker-common';
 import { retryUntil } from '@robustmq/broker-common/internal';
 import { type Counter, Pace, type Shard, StorageError } from '@robustmq/core';
-import { type LinksOf, linkParticipants, settlesWithin } from '@robustmq/core/internal';
+import { hasLostRecordsBetween, type LinksOf, linkParticipants, settlesWithin } from '@robustmq/core/internal';
 import type { ErrorName } from '../error-codes.ts';
 import type { EndOffsetsCommand, GroupCommand } from '../groups/commands.ts';
 import { DEFAULT_SETTINGS, type KafkaSettings } from '../settings.ts';
@@ -44,6 +44,8 @@ export class TransactionHost {
       idExpiryMs: settings.transactionalIdExpiryMs ?? DEFAULT_SETTINGS.transactionalIdExpiryMs,
       // after a failure the state is reloaded, which emits the decision again
       decided: { answered: (named) => this.#startEnding(named), failed: () => {} },
+      mayHaveLostRecords: ({ partitions, begunAt }, now) =>
+        Object.keys(partitions).some((id) => hasLostRecordsBetween(options.storage.topicById(id), begunAt, now)),
     });
     this.state = new StateHost<TransactionCommand>('__transactions', machine, options);
     const ended = (outcome: string): Counter =>

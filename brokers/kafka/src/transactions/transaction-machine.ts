@@ -74,11 +74,14 @@ export interface MachineOptions {
   readonly idExpiryMs: number;
   /** Receives each decision once it is durable, and repeatedly until the `complete` command arrives. */
   readonly decided: Reply<TransactionEntry>;
+  /** Whether an operator gave up records of one of its topics while it was open. It then cannot commit. */
+  mayHaveLostRecords(transaction: Transaction, now: number): boolean;
 }
 
 export function transactionMachine({
   idExpiryMs,
   decided,
+  mayHaveLostRecords,
 }: MachineOptions): Machine<Transactions, TransactionCommand, Answer> {
   function dueAt(transaction: Transaction, now = Number.POSITIVE_INFINITY): number {
     // Stored times are capped at `now`, because the previous owner's clock may have been ahead.
@@ -123,8 +126,10 @@ export function transactionMachine({
       if (typeof next === 'string' || next === current) return answer(command.to, next);
       if (current === undefined && byId.size >= MAX_IDS)
         return answer<TransitionResult>(command.to, 'POLICY_VIOLATION');
-      const { records, out } = store(command.id, next, now);
-      return { records, out: [...out, answerTo(command.to, next)] };
+      const isRefused = next.state === 'PrepareCommit' && mayHaveLostRecords(next, now);
+      const stored = isRefused ? fence(next, { producerId: next.producerId, producerEpoch: next.producerEpoch }) : next;
+      const { records, out } = store(command.id, stored, now);
+      return { records, out: [...out, answerTo<TransitionResult>(command.to, isRefused ? 'PRODUCER_FENCED' : next)] };
     },
     due: ({ due }) => due.next,
     tick(transactions, now) {

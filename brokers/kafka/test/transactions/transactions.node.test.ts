@@ -1,4 +1,4 @@
-import { StorageError, systemClock } from '@robustmq/core';
+import { StorageError, sleep, systemClock } from '@robustmq/core';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { memberClock } from '../../../../core/test/cluster/member-clock.ts';
 import { openNode } from '../../../../core/test/storage/harness.ts';
@@ -65,6 +65,21 @@ it('records and offsets are committed atomically', async () => {
     lastStableOffset: 4,
     abortedTransactions: [{ producerId: producer.who.producerId, firstOffset: 2 }],
   });
+});
+
+it.each([
+  [[{ base: 0, end: 1 }], 'PRODUCER_FENCED', []],
+  [[], 'NONE', ['a']],
+])('if an operator gives up %j, an open transaction ends with %s', async (gaps, error, visible) => {
+  await write('a', 1);
+  for (const one of storage.shards(storage.topic('t')))
+    vi.spyOn(one, 'acceptLosses').mockResolvedValue(one.index === 0 ? gaps : []);
+  await storage.acceptLosses('t');
+  await sleep({ clock: systemClock }, 2); // the next transaction begins in a later millisecond
+  expect([await producer.end(true), await readCommitted()]).toEqual([error, [visible, visible]]);
+  await producer.init();
+  await write('b', 2);
+  expect([await producer.end(true), (await readCommitted())[1]]).toEqual(['NONE', [...visible, 'b']]);
 });
 
 it('a new producer instance aborts the open transaction of the old one, and fences it', async () => {
