@@ -2,8 +2,8 @@ import { StorageError, sleep } from '@robustmq/core';
 import memoryEngine from '@robustmq/engine-memory';
 
 /** Simulates storage that outlives the processes that use it: a machine's local disk, or a shared bucket. */
-export function persistentEngine(name, placement, { engine, clock, random, process }) {
-  const randomDelay = () => sleep({ clock }, random.next() * (random.next() < 0.01 ? 3000 : 3));
+export function persistentEngine(name, placement, { engine, clock, random, process, weather = { calm: false } }) {
+  const randomDelay = () => sleep({ clock }, random.next() * (random.next() < 0.01 && !weather.calm ? 3000 : 3));
   const call = async (run) => {
     await process.pass();
     await randomDelay();

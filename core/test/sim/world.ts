@@ -104,7 +104,8 @@ export class World {
       ['bucket', 'cluster', this.#bucket],
       ['disk', 'node', machine.disk],
     ]) {
-      const definition = persistentEngine(name, placement, { engine, clock, random: this.random, process });
+      const { random, weather } = this;
+      const definition = persistentEngine(name, placement, { engine, clock, random, process, weather });
       const options = {
         ...world,
         instance: name,
