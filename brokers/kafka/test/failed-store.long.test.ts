@@ -180,6 +180,17 @@ describe('A slow store', () => {
     expect(bad).toMatchObject([{ errorCode: ERRORS.OFFSET_OUT_OF_RANGE }]);
   });
 
+  it('is waited for while it keeps answering the batches of a wide request', async () => {
+    world.slowMs = 500;
+    const topic = await world.storage.createTopic('wide', { overrides: { engine: 'bad', shards: 1000 } });
+    const request = produce(['good'], 0);
+    const partitionData = world.storage
+      .shards(topic)
+      .map(({ index }) => ({ index, records: [makeBatch({ producerId: 7, baseSequence: 0 })] }));
+    request.topicData.push({ name: 'wide', partitionData });
+    expect(new Set(await world.within(10 * SECOND, codes(connect(), request)))).toEqual(new Set([NONE]));
+  });
+
   it('is waited for if the client may reuse the sequence of a failed batch', async () => {
     const answered = codes(connect('unknown'), produce(['bad', 'good'], 0));
     expect(await world.within(SLOW_MS + 50, answered)).toEqual([NONE, NONE]);

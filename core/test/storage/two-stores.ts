@@ -26,6 +26,7 @@ interface Options {
 export class TwoStores {
   readonly clock = new VirtualClock();
   fault: (typeof FAULTS)[number] | undefined;
+  slowMs = SLOW_MS;
   /** The reads that have reached `bad`. */
   reads = 0;
   storage!: Storage;
@@ -119,7 +120,7 @@ export class TwoStores {
     if (fault === undefined) return;
     await new Promise<void>((resolve) => {
       this.#stuck.push(resolve);
-      if (fault !== 'hangs') this.clock.timer(fault === 'refuses' ? RETRY_TIMEOUT_MS : SLOW_MS, resolve);
+      if (fault !== 'hangs') this.clock.timer(fault === 'refuses' ? RETRY_TIMEOUT_MS : this.slowMs, resolve);
     });
     if (this.fault === 'refuses')
       throw new StorageError('STORE_UNAVAILABLE', 'connection refused', { outcome: 'unknown' });

@@ -64,9 +64,11 @@ export class InstanceAppends implements WatchedAppends {
   remove(isWatched: boolean, error?: unknown): void {
     const { context } = this.#owner;
     this.#backlog.remove(--this.#inFlight === 0 ? context.requestBytes : 0, error);
-    if (!isWatched || --this.#watched > 0) return;
-    context.instances.forget(this);
-    this.#onSettled?.();
+    if (!isWatched) return;
+    if (--this.#watched === 0) {
+      context.instances.forget(this);
+      this.#onSettled?.();
+    } else if (error === undefined) context.instances.progressed(this);
   }
 
   giveUp(): void {
