@@ -36,8 +36,8 @@ export class WriteBack {
   readonly #queue = new Set<OpenSegment>();
   /** Segments with data in memory. */
   readonly #unwritten = new Set<OpenSegment>();
-  /** Segments that keep written bytes, and how many. The oldest first. */
-  readonly #keeping = new Map<OpenSegment, number>();
+  /** Segments that keep written bytes, the oldest first. */
+  readonly #keeping = new Set<OpenSegment>();
   readonly #capacityFreed = new Condition();
   readonly #scratchBuffers: Buffer[] = [];
   #active = 0;
@@ -101,7 +101,7 @@ export class WriteBack {
 
   /** Frees the written bytes that a segment keeps for its readers. */
   dropKept(segment: OpenSegment): void {
-    this.#keptBytes -= this.#keeping.get(segment) ?? 0;
+    this.#keptBytes -= segment.log.tail.keptBytes;
     this.#keeping.delete(segment);
     segment.log.tail.dropKept();
   }
@@ -186,9 +186,10 @@ export class WriteBack {
         const piece = tail.isInLog ? await tail.oldestInLog(scratch) : tail.oldest(scratch);
         if (piece === undefined || segment.deleted) return;
         await file.write(piece.bytes, piece.position);
+        this.#keptBytes -= tail.keptBytes;
         tail.written(segment.deleted ? undefined : followedFrom);
-        this.#keptBytes += tail.keptBytes - (this.#keeping.get(segment) ?? 0);
-        if (tail.keptBytes > 0) this.#keeping.set(segment, tail.keptBytes);
+        this.#keptBytes += tail.keptBytes;
+        if (tail.keptBytes > 0) this.#keeping.add(segment);
         segment.unsynced += piece.bytes.length;
         if (segment.unsynced >= SYNC_BYTES) await syncLog(segment, file);
         this.#updateHeldBytes(segment);
@@ -226,7 +227,7 @@ export class WriteBack {
   }
 
   #limitKept(): void {
-    for (const oldest of this.#keeping.keys()) {
+    for (const oldest of this.#keeping) {
       this.dropKept(oldest);
       if (!this.#keepsTooMuch) return;
     }
