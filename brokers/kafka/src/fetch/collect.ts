@@ -8,6 +8,7 @@ import { unfiltered } from '../filtered/filtered-topics.ts';
 import { readableTopic } from '../filtered/readable-topic.ts';
 import { isView } from '../filtered/topic-view.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
+import type { ReadRound } from './add-read.ts';
 import {
   type FetchedPartition,
   type FetchedTopic,
@@ -17,7 +18,7 @@ import {
   type Request,
 } from './partition-fetch.ts';
 import { type PartitionSet, watchIfIdle } from './partition-set.ts';
-import { type ReadRound, readRound } from './read-round.ts';
+import { readRound } from './read-round.ts';
 import { type WaitPosition, waitForAny } from './wait-for-any.ts';
 
 /** The minimum time allowed for reading once a response has data, even if the client's `maxWaitMs` is shorter. */

@@ -1,0 +1,86 @@
+/** Adds a partition's read to a round of a Fetch request. */
+import { forEachBatch, type Isolation, type Shard, type ShardRead } from '@robustmq/core';
+import { type Allocate, readRecent } from '@robustmq/core/internal';
+import type { RequestContext } from '../api/api.ts';
+import { checkKnownEpochs } from './fetch-epochs.ts';
+import { mustRespond, type PartitionFetch } from './partition-fetch.ts';
+
+/** Copying 4 KiB counts as one step. */
+export const STEP_BYTES_LOG = 12;
+/** Up to this many offsets count as records, which saves an ordinary fetch from reading its batch headers. */
+const MAX_UNCOUNTED_OFFSETS = 100_000;
+
+export interface ReadRound {
+  readonly context: RequestContext;
+  /** The byte limit. The first batch of the response may exceed it. */
+  readonly limit: number;
+  /** After this time no further read from a store starts, provided that something was read. */
+  readonly until: number;
+  readonly isolation: Isolation;
+  /** An earlier round has read something. */
+  readonly begun: boolean;
+  readonly allocate: Allocate;
+  /** The bytes read, which count against the limit. */
+  read: number;
+  /** The bytes left after filtering. */
+  kept: number;
+  /** The partitions that memory could not serve. */
+  readonly near: PartitionFetch[];
+  readonly archived: PartitionFetch[];
+}
+
+/** @returns false if the partition must be read from its store */
+export function readFromMemory(
+  context: RequestContext,
+  one: PartitionFetch,
+  shard: Shard,
+  round: ReadRound,
+  share: number = round.limit,
+): boolean {
+  if (one.filtered !== undefined) return false;
+  const left = Math.min(share, round.limit - round.read);
+  const maxBytes = Math.min(one.asked.partitionMaxBytes - one.bytes, left, context.services.output.allowance());
+  const read = readRecent(shard, one.from, maxBytes, round.isolation, round.allocate);
+  if (read === undefined || !checkKnownEpochs(one, shard, read.offsets)) return false;
+  one.isLate = false;
+  if (!mustRespond(one) && fits(read, round)) addRead(context, one, shard, round, read, read);
+  return true;
+}
+
+export function fits({ bytes }: ShardRead, { limit, read, begun }: ReadRound): boolean {
+  return bytes <= limit - read || (!begun && read === 0);
+}
+
+/** The last argument is what the response gets of the read. */
+export function addRead(
+  context: RequestContext,
+  one: PartitionFetch,
+  shard: Shard,
+  round: ReadRound,
+  read: ShardRead,
+  { chunks, aborted, bytes }: Pick<ShardRead, 'aborted' | 'bytes'> & { readonly chunks: Uint8Array[] },
+): void {
+  context.fetches.served(shard, one.asked.currentLeaderEpoch, read.offsets.epoch);
+  if (one.chunks.length === 0) one.chunks = chunks;
+  // no spread: the chunks may exceed the argument limit of a call
+  else for (const chunk of chunks) one.chunks.push(chunk);
+  if (aborted.length > 0) one.aborted = [...one.aborted, ...aborted];
+  context.countRecords(
+    read.next - one.from <= MAX_UNCOUNTED_OFFSETS ? read.next - one.from : recordsIn(read, one.from),
+  );
+  one.from = read.next;
+  one.bytes += bytes;
+  round.read += read.bytes;
+  round.kept += bytes;
+  context.holdOutput(bytes);
+}
+
+/** A read may span an offset gap, which would use up the consumer's quota for days. */
+function recordsIn({ chunks, next }: ShardRead, from: number): number {
+  let records = 0;
+  for (const chunk of chunks)
+    forEachBatch(chunk, ({ recordCount }) => {
+      records += recordCount;
+    });
+  return Math.min(records, next - from);
+}

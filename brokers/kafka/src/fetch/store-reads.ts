@@ -1,0 +1,198 @@
+/** Reads the partitions of a Fetch request that memory cannot serve. */
+import { type Isolation, isStorageError, type Shard, type ShardRead } from '@robustmq/core';
+import { instanceAt, offsetsIfOpen } from '@robustmq/core/internal';
+import type { RequestContext } from '../api/api.ts';
+import type { FilteredRead } from '../filtered/filtered-read.ts';
+import { failureOf, isStoreDown } from '../storage-errors.ts';
+import { addRead, fits, type ReadRound, readFromMemory, STEP_BYTES_LOG } from './add-read.ts';
+import { checkDivergence, checkEpochs, checkKnownEpochs } from './fetch-epochs.ts';
+import { checkLeaderEpoch } from './leader-epoch.ts';
+import { mustRespond, type PartitionFetch } from './partition-fetch.ts';
+import { MARKERS_SINCE_VERSION, skipMarker } from './skip-marker.ts';
+
+const MIN_READ_AHEAD_BYTES = 64 * 1024;
+const SLOW_READ_MS = 1;
+const MAX_AHEAD = 128;
+
+export async function readFromStores(ordered: (PartitionFetch | undefined)[], round: ReadRound): Promise<void> {
+  const { context, limit, until, isolation } = round;
+  const { clock } = context.services;
+  const { isMixed } = context.instances;
+  let prefetchedTo = 0;
+  let openedTo = 0;
+  let paced = round.read;
+  for (const [at, one] of ordered.entries()) {
+    if (one === undefined) continue;
+    const turn = at > 0 ? context.pace.step(1 + ((round.read - paced) >> STEP_BYTES_LOG)) : undefined;
+    paced = round.read;
+    if (turn !== undefined) await turn;
+    const { shard } = one;
+    if (shard === undefined || mustRespond(one) || context.signal.aborted) continue;
+    if (at > 0 && at >= prefetchedTo && readFromMemory(context, one, shard, round)) continue;
+    const left = limit - round.read;
+    const now = clock.monotonic();
+    const full = (round.begun || round.read > 0) && (left <= 0 || now >= until);
+    // opening the shard may wait for its store
+    if (full && (one.offsets !== undefined || (isMixed && offsetsIfOpen(shard) === undefined))) continue;
+    const maxBytes = Math.max(1, Math.min(one.asked.partitionMaxBytes - one.bytes, left));
+    try {
+      if (full && offsetsIfOpen(shard) === undefined) openedTo = openAhead(ordered, at + 1, openedTo);
+      if (full && (await loadOffsetsOnly(one, shard))) continue;
+      const options = { maxBytes, isolation };
+      const read = await (isMixed
+        ? readUnlessLate(context, one, shard, options)
+        : readWithin(context, shard, one.from, options));
+      if (read === undefined) continue;
+      if (!checkKnownEpochs(one, shard, read.offsets)) await checkDivergence(one, shard, read.offsets);
+      if (mustRespond(one) || (read.bytes === 0 && read.next <= one.from)) continue;
+      if (read.bytes === 0 && one.filtered === undefined) {
+        round.kept += skipGap(context, one, read.next);
+        continue;
+      }
+      if (!fits(read, round)) continue;
+      const kept = one.filtered === undefined ? read : await applyFilter(context, one.filtered, read);
+      addRead(context, one, shard, round, read, { ...kept, chunks: [...kept.chunks] });
+      if (isMixed || read.bytes > maxBytes || (at >= prefetchedTo && clock.monotonic() - now < SLOW_READ_MS)) continue;
+      prefetchedTo = readAhead(ordered, at + 1, prefetchedTo, read.bytes, round);
+    } catch (error) {
+      one.failed = failureOf(error, context.logger);
+      if (isStorageError(error) && error.offsets !== undefined) await handleOutOfRange(one, shard, error.offsets);
+    }
+  }
+}
+
+/**
+ * Starts the reads from position `next` on. Each read from a file waits for a turn of the event loop, which is long
+ * while producers are busy, so they must overlap. They share what is left of the response's limit. A partition that
+ * memory can serve is read at once, and leaves `ordered`.
+ * @returns the position up to which reads have started
+ */
+function readAhead(
+  ordered: (PartitionFetch | undefined)[],
+  next: number,
+  started: number,
+  lastBytes: number,
+  round: ReadRound,
+): number {
+  const { context, isolation } = round;
+  const left = round.limit - round.read;
+  const share = Math.max(MIN_READ_AHEAD_BYTES, lastBytes, Math.floor(left / Math.max(1, ordered.length - next)));
+  const end = Math.min(ordered.length, next + Math.min(MAX_AHEAD, Math.floor(left / share)));
+  for (let at = Math.max(next, started); at < end; at++) {
+    const one = ordered[at];
+    if (one?.shard === undefined || !one.shard.isNear(one.from)) continue;
+    const maxBytes = Math.min(share, one.asked.partitionMaxBytes - one.bytes);
+    if (maxBytes <= 0) continue;
+    if (readFromMemory(context, one, one.shard, round, share)) ordered[at] = undefined;
+    else if (!context.services.readAhead.begin(one.shard, one.from, { maxBytes, isolation })) return at;
+  }
+  return Math.max(end, started);
+}
+
+/** Concurrent recoveries share their syncs and Meta's commits. @returns the position up to which shards are opening */
+function openAhead(ordered: readonly (PartitionFetch | undefined)[], next: number, started: number): number {
+  // an error surfaces when it is the partition's turn
+  for (const one of ordered.slice(Math.max(next, started), next + MAX_AHEAD)) one?.shard?.offsets().catch(() => {});
+  return next + MAX_AHEAD;
+}
+
+/**
+ * A wrong leader epoch takes precedence over OFFSET_OUT_OF_RANGE, as in Kafka. A consumer that is ahead of a restored
+ * log then finds out where the log was truncated, instead of resetting its position to the start or the end.
+ */
+async function handleOutOfRange(
+  one: PartitionFetch,
+  shard: Shard,
+  { start, end }: { readonly start: number; readonly end: number },
+): Promise<void> {
+  one.offsets = { logStart: start, committed: end, lastStable: end, epoch: -1 };
+  // if the shard has become unavailable since the read, the next request reports that
+  const current = await shard.offsets().catch(() => undefined);
+  if (current !== undefined) one.failed = checkLeaderEpoch(one.asked.currentLeaderEpoch, shard, current) ?? one.failed;
+}
+
+/**
+ * Skips an offset gap at the end of the log, such as after a restore or data loss. A client that is not moved past the
+ * gap never reaches the end and refetches in a tight loop.
+ * @returns the bytes added to the response
+ */
+function skipGap({ version }: RequestContext, one: PartitionFetch, next: number): number {
+  one.from = next;
+  if (version < MARKERS_SINCE_VERSION) return 0;
+  const marker = skipMarker(next);
+  one.chunks.push(marker);
+  one.bytes += marker.length;
+  return marker.length;
+}
+
+/** Accounts for the unfiltered bytes during filtering, because it yields and other requests read in the meantime. */
+async function applyFilter(
+  { services: { output } }: RequestContext,
+  filtered: FilteredRead,
+  read: ShardRead,
+): Promise<Pick<ShardRead, 'chunks' | 'aborted' | 'bytes'>> {
+  output.hold(read.bytes);
+  try {
+    const kept = await filtered.matchingRecords(read);
+    return { chunks: kept.length === 0 ? [] : [kept], aborted: [], bytes: kept.length };
+  } finally {
+    output.release(read.bytes);
+  }
+}
+
+/** Returns undefined if the partition is left for a later round or request. */
+async function readUnlessLate(
+  context: RequestContext,
+  one: PartitionFetch,
+  shard: Shard,
+  options: { readonly maxBytes: number; readonly isolation: Isolation },
+): Promise<ShardRead | undefined> {
+  const { from } = one;
+  const start = (): Promise<ShardRead> => readWithin(context, shard, from, options);
+  one.isLate = false;
+  if (!needsStore(one)) return start();
+  const read = await context.instances.lateReads
+    .read(`${instanceAt(shard, from)} ${options.isolation}`, one, start)
+    .catch((error: unknown) => (isStoreDown(error) ? undefined : Promise.reject(error)));
+  const offsets = offsetsIfOpen(shard);
+  one.isLate = read === undefined;
+  if (read !== undefined) return offsets === undefined ? read : { ...read, offsets };
+  if (offsets !== undefined) await checkEpochs(one, shard, offsets);
+  return undefined;
+}
+
+export function needsStore({ shard, from }: PartitionFetch): boolean {
+  const offsets = shard && offsetsIfOpen(shard);
+  return offsets === undefined || (from >= offsets.logStart && from < offsets.committed);
+}
+
+/**
+ * Reserves the maximum size of a read while it is in flight. Otherwise concurrent reads would all count on the same
+ * free capacity.
+ */
+async function readWithin(
+  { services: { output, readAhead }, signal }: RequestContext,
+  shard: Shard,
+  from: number,
+  options: { readonly maxBytes: number; readonly isolation: Isolation },
+): Promise<ShardRead> {
+  const maxBytes = Math.min(options.maxBytes, output.allowance());
+  output.hold(maxBytes);
+  try {
+    const ahead = readAhead.take(shard, from, { maxBytes, isolation: options.isolation });
+    return (ahead && (await ahead)) ?? (await shard.read(from, { maxBytes, isolation: options.isolation, signal }));
+  } finally {
+    output.release(maxBytes);
+  }
+}
+
+/**
+ * Fills in the log's start and end offsets without a read, for a response that is already full.
+ * @returns false if the position is out of range and a read must report that
+ */
+async function loadOffsetsOnly(one: PartitionFetch, shard: Shard): Promise<boolean> {
+  const offsets = await shard.offsets();
+  if (one.from < offsets.logStart || one.from > offsets.committed) return false;
+  await checkEpochs(one, shard, offsets);
+  return true;
+}
