@@ -178,7 +178,7 @@ export class Segments {
     const { uid, place } = (await this.find(id))?.row ?? {};
     // background checks leave runs in the cache, from which compaction can still save them
     if (uid !== undefined && place === undefined && maxAgeMs === 0)
-      for (const { object, from } of await this.runs(uid)) await this.#environment.forgetIfStored(object, from);
+      for (const { object, from } of await this.runs(uid)) this.#environment.forget(object, from);
     if (place === undefined) return;
     const now = this.#environment.clock.monotonic();
     for (const [key, at] of this.#evictedAt) {
@@ -187,8 +187,8 @@ export class Segments {
     }
     const key = appendedKey(place.object, place.from);
     if (this.#evictedAt.has(key)) return;
-    await this.#environment.forgetIfStored(place.object, place.from);
     this.#evictedAt.set(key, now);
+    this.#environment.forget(place.object, place.from);
   }
 
   view(id: string, content: Content): SegmentView {
