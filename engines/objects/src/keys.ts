@@ -40,6 +40,11 @@ export function logObject(session: string, uid: string, number: number): string 
   return withHashPrefix(`log/${session}-${shortUid(uid)}/${String(number).padStart(12, '0')}`);
 }
 
+/** The part of a {@link logObject}'s name that tells writer sessions apart. */
+export function sessionOfLog(object: string): string {
+  return object.split('/')[2] ?? '';
+}
+
 export function segmentObject(
   id: string,
   range: { readonly base: number; readonly end: number; readonly epoch: number },

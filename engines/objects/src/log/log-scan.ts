@@ -1,6 +1,7 @@
 /** Finds the segments in write-ahead objects without Meta. */
 import { createHash } from 'node:crypto';
 import { type AppendedSegment, isStorageError } from '@robustmq/core';
+import { sessionOfLog } from '../keys.ts';
 import type { PointerRow } from '../meta/rows.ts';
 import { type DecodedLog, decodeLogIndex, type RunFacts, type SegmentStart } from './log-object.ts';
 
@@ -52,7 +53,7 @@ export async function scanLogs(source: LogSource): Promise<LogScan> {
       }
   };
   await Promise.all(Array.from({ length: OBJECTS_AT_ONCE }, work));
-  const segments = [...Map.groupBy(runs, ({ id }) => id)].map(([id, own]) => segmentOf(id, own));
+  const segments = [...Map.groupBy(runs, ({ id }) => id)].map(([id, own]) => segmentOf(id, ofLastWriter(own)));
   const committed = new Map(segments.filter(({ label }) => !label).map((one) => [one.id, one.committed]));
   const unlabeled = runs.flatMap(({ id, putAt, pointer: { next, bytes } }) =>
     next <= (committed.get(id) ?? 0) ? { id, bytes, putAt } : [],
@@ -83,6 +84,15 @@ async function scanObject(
     head = head.subarray(log.bytes);
   }
   return undefined;
+}
+
+/** Two copies of a cluster may have used one id for different records, which must not be mixed. */
+function ofLastWriter(runs: readonly FoundRun[]): FoundRun[] {
+  const orderOf = (a: FoundRun, b: FoundRun): number =>
+    a.putAt - b.putAt || writerOf(a).localeCompare(writerOf(b), 'en', { numeric: true });
+  const writerOf = ({ pointer }: FoundRun): string => sessionOfLog(pointer.object);
+  const last = writerOf(runs.reduce((a, b) => (orderOf(a, b) >= 0 ? a : b)));
+  return runs.filter((run) => writerOf(run) === last);
 }
 
 /** A segment has one writer, so runs with the same base are attempts with the same records. */

@@ -24,13 +24,15 @@ test.each([
   ['the same offsets and epoch', 2070993560],
   ['the same offsets, epoch and segment id', 2070993571],
   ['one segment id for different offsets', 2070993566],
+  ['the id of a segment that is still in write-ahead objects', 1049476915],
 ])('the original keeps its records if a copy has used %s', { timeout: 5 * MINUTE }, (_, one) => simulate(one));
 
 test.each(['leases', 'resume'])('the simulation fails without %s', { timeout: 5 * MINUTE }, async (without) => {
   const all = async () => {
     for (const one of SEEDS) await simulate(one, without);
   };
-  await expect(all()).rejects.toThrow(/^a consumer/);
+  // the writer may meet the loss before a consumer does
+  await expect(all()).rejects.toSatisfy(({ message, code }) => /^a consumer/.test(message) || code === 'SEGMENT_LOST');
 });
 
 async function simulate(seed, without) {
