@@ -59,7 +59,7 @@ import { registerStorageGauges } from './storage-metrics.ts';
 import type { Appended, EngineInstance, StorageOptions, StorageStatus } from './storage-options.ts';
 import { StoragePolicy } from './storage-policy.ts';
 import { storageStatus } from './storage-status.ts';
-import { lossAcceptedAt } from './topics/accepted-loss.ts';
+import { LossAcceptance } from './topics/accept-losses.ts';
 import { TopicChanges, unknownTopic } from './topics/changes.ts';
 import { droppedBytes } from './topics/dropped-segments.ts';
 import { type DeleteOptions, Holds } from './topics/hold.ts';
@@ -122,6 +122,7 @@ class NodeStorage implements InternalStorage {
   readonly #stored: StoredBytes;
   readonly #manifests: Manifests;
   readonly #changes: TopicChanges;
+  #losses: LossAcceptance | undefined;
   readonly #background: Background;
   readonly #cluster: StorageCluster;
   readonly #policies: StoragePolicy;
@@ -509,13 +510,8 @@ class NodeStorage implements InternalStorage {
   async acceptLosses(topicName: string): Promise<readonly { shard: number; base: number; end: number }[]> {
     const topic = this.topic(topicName);
     if (topic === undefined) throw unknownTopic(topicName);
-    const lostRanges: { shard: number; base: number; end: number }[] = [];
-    for (const shard of this.shards(topic))
-      for (const gap of (await shard.acceptLosses?.()) ?? []) lostRanges.push({ shard: shard.index, ...gap });
-    if (lostRanges.length > 0 && !topic.internal)
-      await this.#changes.alter(topicName, lossAcceptedAt(this.#environment.clock.wall()), {
-        allowWeakerDurability: true,
-      });
+    this.#losses ??= new LossAcceptance(this.#changes, this.#environment.clock);
+    const lostRanges = await this.#losses.accept(topic, this.shards(topic));
     this.#cluster.monitor?.refresh();
     // an unconfigured engine may no longer be needed
     if (this.#background.absent.size > 0) this.#background.run('scan');

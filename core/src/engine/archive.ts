@@ -29,7 +29,7 @@ export interface ArchiveShelf {
   /**
    * Drops what the engine has cached of the segment, unless that is younger than `maxAgeMs`. With this method, core
    * reads an archived segment back before it deletes the local copy.
-   * @throws SEGMENT_LOST, and keeps the cache, if it finds that the cache has the only copy
+   * @throws SEGMENT_LOST, and keeps the cache, if `maxAgeMs` is 0 and the cache has the only copy
    */
   evict?(id: SegmentId, options: { readonly maxAgeMs: number }): Promise<void>;
   /** Idempotent, also for a number that was never used. @throws IO_ERROR */

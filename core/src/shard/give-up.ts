@@ -6,18 +6,25 @@ import type { ShardLog } from './log.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
 import { useSegment } from './reading.ts';
 import { readRows } from './rewrite.ts';
-import { bypassCaches, findRemains, salvage } from './salvage.ts';
+import { bypassCaches, salvage, withRemains } from './salvage.ts';
 
 export type AbandonedRanges = readonly Pick<SegmentRow, 'base' | 'end'>[];
 
+/** Each log as it was before a call that has not succeeded yet, so that the next one reports all new gaps. */
+const unreported = new WeakMap<ShardLog, { readonly logStart: number; readonly before: ReadonlySet<string> }>();
+
 /** Opens a shard despite missing data. @returns the new gaps */
 export async function giveUpLosses(log: ShardLog): Promise<AbandonedRanges> {
-  const { logStart } = log;
-  const before = new Set(log.rows.filter((row) => row.state === 'LOST').map((row) => row.id));
+  const { logStart, before } = unreported.get(log) ?? {
+    logStart: log.logStart,
+    before: new Set(log.rows.filter((row) => row.state === 'LOST').map((row) => row.id)),
+  };
+  unreported.set(log, { logStart, before });
   await log.acceptLosses();
   // the store may have lost records of the open segment too, which some engines notice only when they seal it
   await log.rollNow().catch(() => log.acceptLosses());
   await giveUpUnreadable(log);
+  unreported.delete(log);
   const isFrontLost = log.logStart > logStart && log.rows[0]?.base !== logStart;
   const lost = log.rows.filter((row) => row.state === 'LOST' && !before.has(row.id));
   return [
@@ -31,9 +38,12 @@ async function giveUpUnreadable(log: ShardLog): Promise<void> {
   for (const row of [...log.rows]) {
     if (row.state !== 'SEALED' || (row.end <= log.logStart && row.endState !== undefined)) continue;
     if (await isStored(log, row)) continue;
-    const remains = await findRemains(log, row);
-    if (remains.ranges.length > 0) await salvage(log, row, remains, instanceFor(log, row));
-    else if (await leaveOffsetGap(log, row)) await log.recorder.deleteUnused(row);
+    const isGap = await withRemains(log, row, async (remains) => {
+      if (remains.ranges.length === 0) return await leaveOffsetGap(log, row);
+      await salvage(log, row, remains, instanceFor(log, row));
+      return false;
+    });
+    if (isGap) await log.recorder.deleteUnused(row);
   }
   // these would wait for a manifest, which that store refuses while it lacks them
   for (const row of log.deleting) if (isEmptied(log.environment, row.instance)) await log.recorder.deleteUnused(row);

@@ -4,7 +4,7 @@
  * commits the result.
  */
 import { forEachBatch } from '../batch/check.ts';
-import { type BatchHeader, nextOffset } from '../batch/header.ts';
+import { type BatchHeader, isControl, nextOffset } from '../batch/header.ts';
 import { nodeDown } from '../cluster/errors.ts';
 import { deletionTime, timeToStore } from '../deletion-clock.ts';
 import type { SegmentReader } from '../engine.ts';
@@ -12,7 +12,8 @@ import { isStorageError, StorageError } from '../errors.ts';
 import type { Producers } from '../producer-state/producers.ts';
 import { ShardState } from '../producer-state/shard-state.ts';
 import type { EngineInstance } from '../storage-options.ts';
-import { MAX_ABORTED } from '../transactions/aborted.ts';
+import { type AbortedTransaction, MAX_ABORTED } from '../transactions/aborted.ts';
+import { endingOf, firstOffsetOf, transactionOf } from '../transactions/control-batch.ts';
 import { OpenTransactions } from '../transactions/open.ts';
 import { shortSegmentError } from './acknowledged-end.ts';
 import { type HeadRow, isUnsealed, liveSegments, lostRow, type SegmentRow, SegmentStats } from './chain.ts';
@@ -262,29 +263,42 @@ export async function replaySegment(
   return { state, stats };
 }
 
-/** Like {@link replaySegment}, but skips damage. That may hold markers, so it aborts the open transactions. */
+/**
+ * Like {@link replaySegment}, but skips damage. That may hold markers, so a transaction that is open there counts as
+ * aborted, unless a later marker is known to commit that very one.
+ */
 async function replayReadable(
   ...[reader, where, { from, end }, now, checkpointState]: Parameters<typeof replaySegment>
 ): ReturnType<typeof replaySegment> {
   let state = checkpointState?.state ?? ShardState.decode(await reader.state(), where);
   const stats = checkpointState?.stats ?? new SegmentStats();
   let next = checkpointState?.at ?? from;
+  /** Each with the lowest number that it can have. */
+  let hidden: (readonly [AbortedTransaction, number])[] = [];
   const skipTo = (offset: number): void => {
     if (offset === next) return;
-    for (const open of state.transactions.list()) stats.addAborted({ ...open, last: next });
+    for (const open of state.transactions.list())
+      hidden.push([{ ...open, last: next }, state.producers.lastEndedTransactionOf(open.producerId) + 1]);
     stats.appendMaxTs = Math.floor(now);
     state = new ShardState();
   };
   const source = { base: next, end, read: reader.read.bind(reader) };
-  for await (const chunk of readableChunks([source], source)) {
-    skipTo(chunk.base);
-    forEachBatch(chunk.bytes, (header, at) => {
-      stats.addAborted(state.apply(header, chunk.bytes, at, now));
-      stats.add(header, chunk.bytes, at, now);
+  for await (const { base, end: chunkEnd, bytes } of readableChunks([source], source)) {
+    skipTo(base);
+    forEachBatch(bytes, (header, at) => {
+      stats.addAborted(state.apply(header, bytes, at, now));
+      stats.add(header, bytes, at, now);
+      if (hidden.length === 0 || !isControl(header) || endingOf(bytes, at) !== 'commit') return;
+      const [number, began = Number.POSITIVE_INFINITY] = [transactionOf(bytes, at), firstOffsetOf(bytes, at)];
+      hidden = hidden.filter(
+        ([{ producerId, first }, lowest]) => producerId !== header.producerId || (began > first && number !== lowest),
+      );
     });
-    next = chunk.end;
+    next = chunkEnd;
   }
   skipTo(end);
+  for (const [transaction] of hidden) stats.addAborted(transaction);
+  stats.aborted.sort((a, b) => a.last - b.last);
   return { state, stats };
 }
 

@@ -11,7 +11,7 @@ import { isDamage } from './failure.ts';
 import type { LogView } from './log-view.ts';
 import { untilDamage } from './readable.ts';
 import { useSegment } from './reading.ts';
-import { bypassCaches, copiesOf, findRemains, salvage, sourceOf } from './salvage.ts';
+import { bypassCaches, copiesOf, salvage, sourceOf, withRemains } from './salvage.ts';
 
 /** How often damage is checked again, since an operator may have put the data back. */
 const RECHECK_MS = 10_000;
@@ -136,7 +136,8 @@ export class Repairs {
     const source = sourceOf(log, row);
     let at = Math.max(known?.at ?? row.base, log.logStart);
     try {
-      await bypassCaches(log, row, MAX_CACHE_AGE_MS);
+      // no cache has what is missing, but one may have the only copy of the rest
+      if (known?.error.code !== 'SEGMENT_LOST') await bypassCaches(log, row, MAX_CACHE_AGE_MS);
       // such a storage class charges for each byte that is read
       if (known === undefined && log.environment.engines.get(row.instance)?.hasMinimumDuration === true)
         return await useSegment(log, row, async () => undefined);
@@ -161,8 +162,7 @@ export class Repairs {
     this.#backoffs ??= new Backoffs();
     if (this.#backoffs.has(row.id, clock.monotonic())) return;
     this.#backoffs.add(row.id, clock.monotonic(), error);
-    const remains = await findRemains(log, row);
-    if (remains.isWhole && (await salvage(log, row, remains)))
+    if (await withRemains(log, row, async (remains) => remains.isWhole && (await salvage(log, row, remains))))
       logger.warn(
         { shard: log.where, segment: row.id, err: error },
         'an unreadable segment was repaired from its copy',

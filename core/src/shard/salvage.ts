@@ -8,6 +8,7 @@ import type { EngineInstance } from '../storage-options.ts';
 import { abortedIn, type BegunTransaction } from '../transactions/aborted.ts';
 import { epochStarts, type SegmentRow } from './chain.ts';
 import { instanceOf, isUnconfigured, openSealed, ownDisk } from './environment.ts';
+import { isDamage } from './failure.ts';
 import type { LogView } from './log-view.ts';
 import { isSpareCopy } from './moved-segments.ts';
 import { type Range, readableChunks, readableRanges, type Source, unlessDamaged } from './readable.ts';
@@ -42,23 +43,29 @@ export function sourceOf(log: LogView, row: SegmentRow): Source {
 
 /**
  * Makes the next reads of the segment see what its store had at most `maxAgeMs` ago.
- * @throws SEGMENT_LOST if only a cache has it, from which {@link findRemains} can then read it
+ * @throws SEGMENT_LOST if that is 0 and only a cache has the segment, which {@link withRemains} can then read
  */
 export async function bypassCaches({ environment }: LogView, row: SegmentRow, maxAgeMs = 0): Promise<void> {
   await environment.engines.get(row.instance)?.engine.shelf?.evict?.(row.id, { maxAgeMs });
   // the open reader may still reach cached records that a new one cannot
-  await (await openSealed(environment, row)).close();
+  if (maxAgeMs === 0) await (await openSealed(environment, row)).close();
   environment.readers.drop(row.id);
 }
 
-export async function findRemains(log: LogView, row: SegmentRow): Promise<Remains> {
-  const sources: Source[] = [];
-  for (const one of configuredCopies(log, row)) {
-    const source = await unlessDamaged(useSegment(log, one, async () => sourceOf(log, one)));
-    if (source !== undefined) sources.push(source);
-  }
-  const ranges = await readableRanges(sources, row);
-  return { sources, ranges, isWhole: ranges[0]?.base === row.base && ranges[0].end === row.end };
+/** The readers stay open during `use`, because a new one may reach less, as in a truncated file. */
+export function withRemains<T>(log: LogView, row: SegmentRow, use: (remains: Remains) => Promise<T>): Promise<T> {
+  const openRest = async ([one, ...rest]: readonly SegmentRow[], sources: readonly Source[]): Promise<T> => {
+    if (one === undefined) {
+      const ranges = await readableRanges(sources, row);
+      return await use({ sources, ranges, isWhole: ranges[0]?.base === row.base && ranges[0].end === row.end });
+    }
+    let isOpen = false;
+    return await useSegment(log, one, (reader) => {
+      isOpen = true;
+      return openRest(rest, [...sources, { base: one.base, end: one.end, read: reader.read.bind(reader) }]);
+    }).catch((error: unknown) => (isOpen || !isDamage(error) ? Promise.reject(error) : openRest(rest, sources)));
+  };
+  return openRest(configuredCopies(log, row), []);
 }
 
 /**

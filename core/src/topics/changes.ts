@@ -23,7 +23,7 @@ import { checkShardLimit } from './shard-limit.ts';
 import { deletingKey, retiredKey, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
 import { checkInternalCleanup, checkRequest, checkShards, checkTopicName, weakerStorage } from './validate.ts';
 
-/** How often a change of a mirror is tried while other nodes change the same row. */
+/** How often a change is tried while other nodes change the same row. */
 const MAX_TRIES = 10;
 
 /** Creates, alters and deletes topics. Each change is one commit to Meta, which is then applied to the table. */
@@ -221,23 +221,35 @@ export class TopicChanges {
   }
 
   /** Changes a mirror's row as it is in Meta now. Any other topic is left as it is. @throws TOPIC_UNKNOWN */
-  async changeMirror(
-    { id, name }: Topic,
+  changeMirror(
+    mirrored: Topic,
     change: (row: TopicRow, mirror: MirrorRow, resolved: TopicMirror) => TopicRow,
   ): Promise<Topic> {
+    return this.#update(mirrored, (before, topic) => {
+      if (before.mirror === undefined || topic.mirror === undefined) return undefined;
+      const row = change(before, before.mirror, topic.mirror);
+      if (isDeepStrictEqual(topicCodec.encode(row), topicCodec.encode(before))) return undefined;
+      if (row.shards > before.shards || (row.mirror ?? before.mirror).settings !== before.mirror.settings) {
+        this.#checkMirror(row);
+        this.#checkShardLimit(row.name, row.shards - before.shards);
+      }
+      return row;
+    });
+  }
+
+  /** Unlike {@link alter}, this works if the topic's settings are no longer valid. @throws TOPIC_UNKNOWN */
+  annotate(topic: Topic, annotations: Readonly<Record<string, string>>): Promise<Topic> {
+    return this.#update(topic, (row) => ({ ...row, overrides: mergeOverrides(row.overrides, { annotations }) }));
+  }
+
+  async #update({ id, name }: Topic, change: (row: TopicRow, topic: Topic) => TopicRow | undefined): Promise<Topic> {
     for (let tries = 1; ; tries++) {
       const known = (await this.#load(name)) && this.#table.byId(id);
       if (known === undefined) throw unknownTopic(name);
-      const { row: before, topic, revision } = known;
-      if (before.mirror === undefined || topic.mirror === undefined) return topic;
-      const row = change(before, before.mirror, topic.mirror);
-      if (isDeepStrictEqual(topicCodec.encode(row), topicCodec.encode(before))) return topic;
-      if (row.shards > before.shards || (row.mirror ?? before.mirror).settings !== before.mirror.settings) {
-        this.#checkMirror(row);
-        this.#checkShardLimit(name, row.shards - before.shards);
-      }
+      const row = change(known.row, known.topic);
+      if (row === undefined) return known.topic;
       try {
-        return await this.#replace(row, revision);
+        return await this.#replace(row, known.revision);
       } catch (error) {
         if (!isStorageError(error, 'META_GUARD_FAILED') || tries >= MAX_TRIES) throw error;
       }

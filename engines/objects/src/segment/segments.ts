@@ -176,9 +176,12 @@ export class Segments {
 
   async evict(id: string, maxAgeMs: number): Promise<void> {
     const { uid, place } = (await this.find(id))?.row ?? {};
+    if (maxAgeMs === 0 && uid !== undefined) {
+      for (const { object, from } of place ? [place] : await this.runs(uid))
+        await this.#environment.forgetIfStored(object, from);
+      return;
+    }
     // background checks leave runs in the cache, from which compaction can still save them
-    if (uid !== undefined && place === undefined && maxAgeMs === 0)
-      for (const { object, from } of await this.runs(uid)) this.#environment.forget(object, from);
     if (place === undefined) return;
     const now = this.#environment.clock.monotonic();
     for (const [key, at] of this.#evictedAt) {

@@ -1,6 +1,6 @@
 /** The store loses the records of an open segment while its node runs. */
-import { encodeBatch } from '@robustmq/core';
-import { describe, expect, test } from 'vitest';
+import { encodeBatch, StorageError } from '@robustmq/core';
+import { describe, expect, test, vi } from 'vitest';
 import { lakeWorld } from '../year/lake-world.ts';
 import { MINUTE } from '../year/skipping-clock.ts';
 
@@ -91,6 +91,82 @@ describe.each(['objects', 'files'])('on a store of %s, accepting the loss', (kin
     expect(await world.recover('t')).toEqual([{ shard: 0, base: 0, end: 2 }]);
     await world.skip(2 * MINUTE);
     await expectToSurviveKill(world, []);
+  });
+});
+
+describe('accepting a loss', () => {
+  async function damagedWorld() {
+    const world = await lakeWorld();
+    await world.create('t', { engine: 'lake', shards: 2 });
+    for (const index of [0, 1])
+      for (const value of ['kept', 'lost', 'last']) await world.write('t', [`${value} ${index}`], index);
+    for (const index of [0, 1]) world.lose(`lost ${index}`);
+    await world.restart();
+    return world;
+  }
+  const ALL = [0, 1].map((shard) => ({ shard, base: 1, end: 2 }));
+
+  test('works while a reader is opening the shard', async () => {
+    const world = await damagedWorld();
+    await world.skip(MINUTE);
+    const { log } = world.shard('t');
+    const reading = world
+      .shard('t')
+      .offsets()
+      .catch(() => {});
+    await world.run(
+      (async () => {
+        while (log.phase !== 'acquiring') await log.environment.meta.get('any');
+        expect(await world.storage().acceptLosses('t')).toEqual(ALL);
+        await reading;
+      })(),
+    );
+    world.cluster.kill();
+  });
+
+  test('reports what a failed attempt has given up', async () => {
+    const world = await damagedWorld();
+    vi.spyOn(world.shard('t', 1).log, 'rollNow').mockImplementationOnce(() => {
+      throw new Error('interrupted');
+    });
+    await expect(world.recover('t')).rejects.toThrow('interrupted');
+    expect([await world.recover('t'), await world.recover('t')]).toEqual([ALL, []]);
+    world.cluster.kill();
+  });
+
+  test('saves what only an open reader can still reach, as in a truncated file', async () => {
+    const world = await lakeWorld();
+    await world.create('t', { engine: 'lake' });
+    const kept = await world.write('t', ['kept']);
+    await world.write('t', ['lost']);
+    const { log } = world.shard('t');
+    await world.run(log.rollNow());
+    const { engines, readers } = log.environment;
+    const [{ id }, { engine }] = [log.rows[0], engines.get('lake')];
+    const whole = await world.run(engine.openReader(id));
+    const damaged = () => Promise.reject(new StorageError('CORRUPT', 'the file is too short'));
+    const read = (from) => (from === 0 ? whole.read(0, { maxBytes: 1 }) : damaged());
+    const truncated = { read, state: () => whole.state(), close: () => whole.close() };
+    readers.drop(id);
+    await readers.use(
+      id,
+      async () => truncated,
+      async () => {},
+    );
+    const open = engine.openReader.bind(engine);
+    vi.spyOn(engine, 'openReader').mockImplementation((one) => (one === id ? damaged() : open(one)));
+    expect([await world.recover('t'), await world.read('t')]).toEqual([[{ shard: 0, base: 1, end: 2 }], kept]);
+    world.cluster.kill();
+  });
+
+  test("works if the topic's instance is no longer configured", async () => {
+    const world = await lakeWorld();
+    await world.create('t', { engine: 'lake' });
+    await world.write('t', ['lost']);
+    world.cluster.stores = new Map();
+    await world.restart();
+    expect(await world.recover('t')).toMatchObject([{ shard: 0, base: 0 }]);
+    world.cluster.kill();
   });
 });
 

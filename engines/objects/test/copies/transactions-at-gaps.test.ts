@@ -52,6 +52,23 @@ async function worldWithGaps(...steps) {
   return { ...world, backup };
 }
 
+test.each([
+  ['commit', ['first', 'second']],
+  ['abort', []],
+])('the marker %s decides on the records before a hole in an open segment', async (outcome, expected) => {
+  const world = await lakeWorld();
+  await world.create('t', { engine: 'lake' });
+  await send(world, 'first', 0);
+  await world.write('t', ['unrelated']);
+  await send(world, 'second', 1);
+  await end(world, outcome);
+  world.lose('unrelated');
+  await world.restart();
+  expect(await world.recover('t')).toEqual([{ shard: 0, base: 1, end: 2 }]);
+  expect(await readCommitted(world)).toEqual(expected);
+  world.cluster.kill();
+});
+
 describe.each([
   ['commit', ['kept']],
   ['abort', []],
