@@ -3,6 +3,7 @@
  * Write-ahead objects are simulated with `pace.ts` and the request budget, images use the sizes in `images.ts` and
  * `compaction.ts`, and prices come from `meter.ts`. Retries, failovers and readers are not included.
  */
+
 import { type Clock, type EngineForecast, type ForecastLoad, retainedBytes, storageForecast } from '@robustmq/core';
 import { BILLED_GB } from '@robustmq/core/internal';
 import { type Billing, type ClassBill, PLAIN_BILL } from './bill.ts';
@@ -15,6 +16,7 @@ import {
   SMALL_IMAGE_BYTES,
 } from './images.ts';
 import { flushDelay } from './log/pace.ts';
+import { FOLLOW_INTERVAL_MS } from './marker.ts';
 import { MERGED_PIECES } from './read/piece-cache.ts';
 import { MAX_RUNS } from './segment/writer.ts';
 import type { ObjectSettings } from './settings.ts';
@@ -44,7 +46,9 @@ export function forecast(settings: ObjectSettings, load: ForecastLoad, billing: 
     settings.requestBudget;
   const manifests = hourlyManifests(load);
   const others = log.puts + manifests.puts;
-  const getsPerNode = images.gets + manifests.gets + readBackGets(written, settings, load, billing);
+  // at intervals, a check also looks for a restore's marker under another name; deletions closely follow a manifest
+  const checks = manifests.gets + Math.min(manifests.puts, HOUR_MS / FOLLOW_INTERVAL_MS);
+  const getsPerNode = images.gets + checks + readBackGets(written, settings, load, billing);
   // each node has its own budget and never exceeds it: requests over the budget wait
   const putsPerNode = others + images.puts;
   const putsPerHour = Math.min(putsPerNode, maxPuts) * load.nodes;

@@ -20,7 +20,7 @@ const SAMPLED_ROWS = 1000;
 const SAMPLED_OBJECTS = 3;
 const READABLE_OBJECT = `${MARKER_OBJECT}-readable`;
 /** A store that needs later markers refuses deletions too, so the check before each need not look for one. */
-const FOLLOW_INTERVAL_MS = 4 * 60_000;
+export const FOLLOW_INTERVAL_MS: number = 4 * 60_000;
 
 /**
  * Derives the marker's uid from its content, so that the marker can be identified when its body is no longer readable.
