@@ -92,7 +92,7 @@ async function mayBeProduction(folder: SnapshotFolder, manifest: SnapshotManifes
 
 function conflictText(successor: string | undefined, [newest, ...others]: readonly Predecessor[]): string | undefined {
   if (successor !== undefined)
-    return `cluster ${successor} has replaced this one, which no longer takes or prunes snapshots. Stop this cluster. To keep it instead, stop the other one and delete its folder in the snapshot store`;
+    return `cluster ${successor} has replaced this one, which no longer takes or prunes snapshots. Stop this cluster. To keep it instead, stop the other one, delete its folder in the snapshot store, and rename that store's engine instance before this cluster restarts`;
   if (newest === undefined) return undefined;
   const more = others.length > 0 ? ` (so has ${others.map(({ cluster }) => cluster).join(', ')})` : '';
   return `this cluster started empty, and cluster ${newest.cluster} has been silent in the same store since its snapshot of ${new Date(newest.takenAt).toISOString()}${more}. If that was this cluster before it lost its data, stop it and run \`robust-server snapshot restore --latest --old-cluster-is-gone --cluster ${newest.cluster}\` with an empty data directory`;
