@@ -106,8 +106,12 @@ export class AbortedIndex {
 
   /** Whether the batch belongs to an aborted transaction. */
   has(header: BatchHeader): boolean {
+    return this.find(header) !== undefined;
+  }
+
+  find(header: BatchHeader): AbortedTransaction | undefined {
     const own = this.#byProducer.get(header.producerId);
     const found = own?.[countWhile(own.length, (at) => (own[at]?.first ?? 0) <= header.baseOffset) - 1];
-    return found !== undefined && belongsTo(header, found);
+    return found !== undefined && belongsTo(header, found) ? found : undefined;
   }
 }

@@ -1,23 +1,21 @@
-import { type AbortedTransaction, forEachBatch } from '@robustmq/core';
+import { type AbortedTransaction, forEachBatch, isControl } from '@robustmq/core';
+import { AbortedIndex } from '@robustmq/core/internal';
 
 /**
- * The aborted transactions of a response, in the order in which it reaches them. kafkajs takes only one from the list
- * for each record, so those that began before the response's `start` cannot all come first.
+ * The aborted transactions that have records in a response, in the order in which it reaches them. kafkajs takes only
+ * one from the list for each record. With others in between, it would show aborted records, or miss an abort marker and
+ * skip committed ones.
  */
-export function listAborted(
+export function abortedInResponse(
   aborted: readonly AbortedTransaction[],
-  start: number,
   chunks: readonly Uint8Array[],
-): { producerId: number; firstOffset: number }[] {
-  const reachedAt = new Map<number, number>();
-  if (aborted.length > 1 && aborted.some(({ first }) => first < start))
-    for (const chunk of chunks)
-      forEachBatch(chunk, ({ producerId, baseOffset }) => {
-        if (!reachedAt.has(producerId)) reachedAt.set(producerId, baseOffset);
-      });
-  const orderOf = ({ producerId, first }: AbortedTransaction): number =>
-    first < start ? (reachedAt.get(producerId) ?? Number.MAX_SAFE_INTEGER) : first;
-  return aborted
-    .toSorted((a, b) => orderOf(a) - orderOf(b) || a.first - b.first)
-    .map(({ producerId, first }) => ({ producerId, firstOffset: first }));
+): AbortedTransaction[] {
+  const index = new AbortedIndex(aborted.toSorted((a, b) => a.first - b.first || a.last - b.last));
+  const reached = new Set<AbortedTransaction>();
+  for (const chunk of chunks)
+    forEachBatch(chunk, (header) => {
+      const found = header.recordCount > 0 && !isControl(header) ? index.find(header) : undefined;
+      if (found !== undefined) reached.add(found);
+    });
+  return [...reached];
 }

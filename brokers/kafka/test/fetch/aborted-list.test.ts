@@ -1,26 +1,51 @@
 import { encodeBatch } from '@robustmq/core';
+import { SeededRandom } from '@robustmq/core/testing';
 import filterAbortedMessages from 'kafkajs/src/consumer/filterAbortedMessages.js';
 import { expect, test } from 'vitest';
-import { listAborted } from '../../src/fetch/aborted-list.ts';
+import { encodeEnd } from '../../../../core/src/transactions/control-batch.ts';
+import { seed } from '../../../../test/support/seeds.ts';
+import { abortedInResponse } from '../../src/fetch/aborted-list.ts';
 
-test.each([[[1, 2, 3]], [[2, 1, 3]], [[3, 2, 1]], [[3]], [[4, 3, 1]]])(
-  'kafkajs skips a response that begins inside aborted transactions, with batches of the producers %j',
-  (producers) => {
-    const chunks = producers.map((id, at) => {
-      const producer = { id, epoch: 0, sequence: 0 };
-      const batch = Buffer.from(encodeBatch([{ timestamp: 1, key: null, value: null }], { producer }));
-      batch.writeBigInt64BE(BigInt(10 + at));
-      return batch;
-    });
-    const aborted = [...new Set([1, 2, 3, ...producers])].map((producerId) => ({
-      producerId,
-      first: producerId < 4 ? producerId : 10,
-      last: 20,
-    }));
-    const messages = producers.map((producerId, at) => ({
-      offset: 10 + at,
-      batchContext: { producerId, inTransaction: true },
-    }));
-    expect(filterAbortedMessages({ messages, abortedTransactions: listAborted(aborted, 10, chunks) })).toEqual([]);
-  },
-);
+/** Five producers take turns. Compaction has removed some of their aborted records. */
+function randomLog(random) {
+  const [log, aborted, open] = [[], [], new Map()];
+  for (let offset = 0; offset < 100 || open.size > 0; offset++) {
+    const producerId = offset < 100 ? Math.floor(random.next() * 5) : [...open.keys()][0];
+    const begun = open.get(producerId) ?? { first: offset, ending: random.next() < 0.5 ? 'abort' : 'commit' };
+    const { first, ending } = begun;
+    const isEnd = first < offset && random.next() < 0.4;
+    if (isEnd) open.delete(producerId);
+    else open.set(producerId, begun);
+    if (isEnd && ending === 'abort') aborted.push({ producerId, first, last: offset });
+    if (!isEnd && ending === 'abort' && random.next() < 0.5) continue;
+    const options = { producer: { id: producerId, epoch: 0, sequence: 0 }, transactional: true };
+    const batch = Buffer.from(
+      isEnd
+        ? encodeEnd({ producerId, producerEpoch: 0, ending }, 1)
+        : encodeBatch([{ timestamp: 1, key: null, value: null }], options),
+    );
+    batch.writeBigInt64BE(BigInt(offset));
+    const key = isEnd ? Buffer.from([0, 0, 0, ending === 'abort' ? 0 : 1]) : null;
+    log.push({ offset, key, batch, ending, batchContext: { producerId, inTransaction: true } });
+  }
+  return { log, aborted };
+}
+
+test('kafkajs sees exactly the committed records, wherever a response begins', () => {
+  const random = new SeededRandom(seed);
+  const records = (messages) => messages.filter(({ key }) => key === null).map(({ offset }) => offset);
+  for (let round = 0; round < 10; round++) {
+    const { log, aborted } = randomLog(random);
+    for (let from = 0; from < log.length; from++) {
+      const messages = log.slice(from);
+      const listed = abortedInResponse(
+        aborted.filter(({ last }) => last >= messages[0].offset),
+        messages.map(({ batch }) => batch),
+      );
+      const abortedTransactions = listed.map(({ producerId, first }) => ({ producerId, firstOffset: first }));
+      expect(records(filterAbortedMessages({ messages, abortedTransactions }))).toEqual(
+        records(messages.filter(({ ending }) => ending === 'commit')),
+      );
+    }
+  }
+});

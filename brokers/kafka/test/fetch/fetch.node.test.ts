@@ -1,4 +1,4 @@
-import { StorageError } from '@robustmq/core';
+import { encodeBatch, StorageError } from '@robustmq/core';
 import type { VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
 import { ERRORS } from '../../src/error-codes.ts';
@@ -157,7 +157,12 @@ describe('Fetch', () => {
   it('lists more aborted transactions than the argument limit of a function call', async () => {
     const { client, shard } = await withBatches(1);
     const read = await shard.read(0, { maxBytes: 10_000 });
-    shard.read = async () => ({ ...read, aborted: Array(150_000).fill({ producerId: 1, first: 0, last: 1 }) });
+    const aborted = Array.from({ length: 150_000 }, (_, producerId) => ({ producerId, first: 0, last: 1 }));
+    const options = { producer: { id: 0, epoch: 0, sequence: 0 }, transactional: true };
+    const batch = encodeBatch([{ timestamp: 1, key: null, value: null }], options);
+    const all = Buffer.alloc(aborted.length * batch.length, batch);
+    for (const { producerId } of aborted) all.writeInt32BE(producerId, producerId * batch.length + 47);
+    shard.read = async () => ({ ...read, chunks: [all], aborted });
     const answer = firstPartition(await client.call(FETCH, 11, fetchOne('t', 0, { isolationLevel: 1 })));
     expect([answer.errorCode, answer.abortedTransactions.length]).toEqual([0, 150_000]);
   });
