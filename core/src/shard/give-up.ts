@@ -10,23 +10,24 @@ import { bypassCaches, salvage, withRemains } from './salvage.ts';
 
 export type AbandonedRanges = readonly Pick<SegmentRow, 'base' | 'end'>[];
 
-/** Each log as it was before a call that has not succeeded yet, so that the next one reports all new gaps. */
-const unreported = new WeakMap<ShardLog, { readonly logStart: number; readonly before: ReadonlySet<string> }>();
+export interface KnownLosses {
+  readonly logStart: number;
+  /** The ids of the LOST rows. */
+  readonly gaps: ReadonlySet<string>;
+}
 
-/** Opens a shard despite missing data. @returns the new gaps */
-export async function giveUpLosses(log: ShardLog): Promise<AbandonedRanges> {
-  const { logStart, before } = unreported.get(log) ?? {
-    logStart: log.logStart,
-    before: new Set(log.rows.filter((row) => row.state === 'LOST').map((row) => row.id)),
-  };
-  unreported.set(log, { logStart, before });
+export function knownLosses({ logStart, rows }: ShardLog): KnownLosses {
+  return { logStart, gaps: new Set(rows.filter((row) => row.state === 'LOST').map((row) => row.id)) };
+}
+
+/** Opens a shard despite missing data. @returns the gaps that were not known */
+export async function giveUpLosses(log: ShardLog, { logStart, gaps }: KnownLosses): Promise<AbandonedRanges> {
   await log.acceptLosses();
   // the store may have lost records of the open segment too, which some engines notice only when they seal it
   await log.rollNow().catch(() => log.acceptLosses());
   await giveUpUnreadable(log);
-  unreported.delete(log);
   const isFrontLost = log.logStart > logStart && log.rows[0]?.base !== logStart;
-  const lost = log.rows.filter((row) => row.state === 'LOST' && !before.has(row.id));
+  const lost = log.rows.filter((row) => row.state === 'LOST' && !gaps.has(row.id));
   return [
     ...(isFrontLost ? [{ base: logStart, end: log.logStart }] : []),
     ...lost.map(({ base, end }) => ({ base, end })),
