@@ -3,7 +3,10 @@ export interface Flushable {
   flush(): void;
 }
 
-/** Collects ports with pending output and flushes each once at the end of the event loop turn. */
+/**
+ * Collects ports with pending output, and flushes each once after the current callback and its promises. Waiting for
+ * the event loop would first read further requests, while their producer waits for these responses.
+ */
 export class TurnWriter {
   #dirty: Flushable[] = [];
 
@@ -11,7 +14,7 @@ export class TurnWriter {
     if (this.#dirty.length > 0) this.#dirty.push(one);
     else {
       this.#dirty = [one];
-      setImmediate(this.#run);
+      process.nextTick(this.#run);
     }
   }
 

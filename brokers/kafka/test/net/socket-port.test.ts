@@ -22,7 +22,7 @@ class CountingSocket extends Duplex {
   }
 }
 
-it('a socket gets one write per event loop iteration, however many responses there are', async () => {
+it('a socket gets one write for the responses of a callback and its promises', async () => {
   const { services } = new CoreClient();
   const socket = new CountingSocket();
   // the port uses only the stream methods of a socket
@@ -36,6 +36,14 @@ it('a socket gets one write per event loop iteration, however many responses the
   port.write([Buffer.from('next turn')], 0);
   await settled();
   expect(socket.calls).toEqual([21, 1]);
+});
+
+it('responses go out before the event loop reads further requests', async () => {
+  const socket = new CountingSocket();
+  const port = new SocketPort(socket as unknown as Socket, new CoreClient().services, new TurnWriter());
+  // the write-ahead log reports in one immediate, and the next iteration reads before it runs further ones
+  setImmediate(() => port.write([Buffer.from('response')], 0));
+  expect(await new Promise((resolve) => setImmediate(() => resolve([...socket.calls])))).toEqual([1]);
 });
 
 it('record bytes are held until they are written or the socket closes', async () => {
