@@ -63,15 +63,19 @@ test.each([
 ])('a deletion during an outage holds although %s', async (_, settings, theirs) => {
   const hub = await new BridgeSite().start([]);
   const link = await Link.open(hub.port);
-  const topics = [{ pattern: 'a', direction: 'both' }];
+  const there = await Watcher.open(hub.port, 'a');
+  await there.client.publishAsync('last', 'replayed', { qos: 1, retain: true });
+  const topics = ['a', 'last'].map((pattern) => ({ pattern, direction: 'both' }));
   const edge = await new BridgeSite().start([
     bridgesSetting([{ name: 'hub', address: link.address, topics, ...settings }]),
   ]);
-  const [here, there] = [await Watcher.open(edge.port, 'a'), await Watcher.open(hub.port, 'a')];
+  const [here, last] = [await Watcher.open(edge.port, 'a'), await Watcher.open(edge.port, 'last')];
   onTestFinished(async () => {
-    for (const one of [here, there, edge, hub, link]) await one.close();
+    for (const one of [here, there, last, edge, hub, link]) await one.close();
   });
   const retain = ({ client }, payload) => client.publishAsync('a', payload, { qos: 1, retain: true });
+  // if the link broke during the first replay, the hub would still owe the retained value, beside the queued message
+  await expect.poll(() => last.got).toContain('last replayed');
   await retain(here, 'old');
   await edge.until('hub', { sent: 1, lag: 0 });
   link.cut();
