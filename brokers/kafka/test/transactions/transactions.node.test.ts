@@ -82,6 +82,15 @@ it.each([
   expect([await producer.end(true), (await readCommitted())[1]]).toEqual(['NONE', [...visible, 'b']]);
 });
 
+it('a coordinator that starts after a loss still fences the transactions that were open', async () => {
+  await write('a', 1);
+  for (const one of storage.shards(storage.topic('t')))
+    vi.spyOn(one, 'acceptLosses').mockResolvedValue([{ base: 0, end: 1 }]);
+  await storage.acceptLosses('t');
+  await restart();
+  expect([await producer.end(true), await readCommitted()]).toEqual(['PRODUCER_FENCED', [[], []]]);
+});
+
 it('a new producer instance aborts the open transaction of the old one, and fences it', async () => {
   await write('a', 1);
   expect(await new Producer(call).init()).toBe('NONE');
