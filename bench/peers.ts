@@ -74,12 +74,9 @@ async function compare(row: Row, running: ReadonlyMap<string, RunningBroker>, me
   const rateUnit = row.protocol === 'kafka' ? 'MB/s' : 'messages/s';
   const results = await compareSides(sides, row.isPaced ? 'ms p50' : rateUnit, method);
   console.log(reportOf(`${row.name}: ${row.what}`, results));
-  if (values.save) saveResult(values.save, row.name, { what: row.what, machine, method, sides: results });
-  if (row.isPaced)
-    console.log(
-      `  raw disk, ${PACED_RATE} synced writes/s:`,
-      percentiles(await diskLatencies(PACED_RATE, DISK_SECONDS)),
-    );
+  const disk = row.isPaced ? percentiles(await diskLatencies(PACED_RATE, DISK_SECONDS)) : undefined;
+  if (disk !== undefined) console.log(`  raw disk, ${PACED_RATE} synced writes/s:`, disk);
+  if (values.save) saveResult(values.save, row.name, { what: row.what, machine, method, sides: results, disk });
   const [ours] = running.values();
   if (values.profile) await printProfile([ours.pid], () => sides[0].run(method.seconds));
 }

@@ -7,6 +7,8 @@ interface Group {
 }
 
 const [BYTES, MESSAGES, LATENCY] = [['MB/s'], ['messages/s'], ['ms p50', 'ms p99']];
+/** On few cores a Java client limits the rate, so the brokers' cost is published too. */
+const BYTES_AND_CPU = [...BYTES, 'CPU s/GB'];
 
 /** The published comparisons. */
 export const GROUPS: Readonly<Record<string, Group>> = {
@@ -14,11 +16,13 @@ export const GROUPS: Readonly<Record<string, Group>> = {
     title: 'Kafka, one node',
     command: ['peers.ts', '--without', 'Apache Kafka, each batch synced'],
     workloads: {
-      'kafka-java': BYTES,
+      'kafka-java': BYTES_AND_CPU,
       'kafka-java-large': BYTES,
       'kafka-kcat': BYTES,
       'kafka-latency': LATENCY,
-      'kafka-java-wide': BYTES,
+      'kafka-latency-memory': LATENCY,
+      'kafka-java-wide': BYTES_AND_CPU,
+      'kafka-java-wider': BYTES_AND_CPU,
       'kafka-java-wide-buffer': BYTES,
     },
   },

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Method, SideResult } from '../support/comparison.ts';
+import type { Figures, Method, SideResult } from '../support/comparison.ts';
 
 export interface Measured {
   readonly what: string;
@@ -10,6 +10,8 @@ export interface Measured {
   readonly method: Method;
   /** RobustMQ comes first. The names of the others include their versions. */
   readonly sides: readonly SideResult[];
+  /** The latency of the disk's own synced writes, measured after a paced workload. */
+  readonly disk?: Figures | undefined;
 }
 
 export interface SavedResult extends Measured {

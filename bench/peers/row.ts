@@ -99,7 +99,7 @@ export const ROWS: readonly Row[] = [
   {
     name: 'kafka-latency-memory',
     protocol: 'kafka',
-    what: 'The same on `memory`, which does not sync',
+    what: 'The same on the memory engine, which does not sync',
     isPaced: true,
     open: (port) => ({ run: (seconds) => produceUnbatched(port, PACED_RATE, seconds, 'memory') }),
   },

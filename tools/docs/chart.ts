@@ -24,7 +24,7 @@ export function chartOf(results: Results): string {
     for (const group of groups) {
       y += 2 * LINE;
       parts.push(text(x, y, GROUPS[group].title, 'font-size="16"'));
-      for (const figure of figuresOf(results, group)) {
+      for (const figure of figuresOf(results, group).filter(({ unit }) => !unit.startsWith('CPU'))) {
         parts.push(...barsOf(figure, x, y + GAP + LINE));
         y += GAP + (1 + figure.sides.length) * LINE;
       }

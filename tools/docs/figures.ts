@@ -42,5 +42,9 @@ function tableOf(figures: readonly Figure[]): string {
       sides.map(warmUpOf).join(', '),
     ];
   });
-  return [head, head.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |\n`).join('');
+  const table = [head, head.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |\n`).join('');
+  const disk = figures.find((figure) => figure.disk !== undefined)?.disk;
+  if (disk === undefined) return table;
+  const [median, p99] = [disk['ms p50'], disk['ms p99']].map((ms) => ms.toPrecision(2));
+  return `${table}\nIn the same run, a synced write to the disk itself took ${median} ms (p50) and ${p99} ms (p99).\n`;
 }
