@@ -47,6 +47,19 @@ async function readCommitted(shard) {
 }
 
 describe('Transactions', () => {
+  it('do not make a stable read keep the memory of the records behind them', async () => {
+    world = await ArchiveWorld.open({ segment: { bytes: 100_000, ms: 60_000 } });
+    const shard = await world.shard();
+    await shard.append([plain('stable')]);
+    await new Producer(1).send(shard, 'x'.repeat(3000));
+    // the first is served from the open segment's memory, and the second after it was sealed
+    const recent = await shard.read(0, { maxBytes: 1_000_000, isolation: 'stable' });
+    await shard.log.rollNow();
+    const sealed = await shard.read(0, { maxBytes: 1_000_000, isolation: 'stable' });
+    for (const { chunks, bytes, next } of [recent, sealed])
+      expect([next, chunks[0].buffer.byteLength]).toEqual([1, bytes]);
+  });
+
   it('block later records while open, become visible on commit, and stay hidden on abort', async () => {
     world = await ArchiveWorld.open({});
     const shard = await world.shard();
