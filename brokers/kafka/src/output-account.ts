@@ -26,9 +26,9 @@ export class OutputAccount {
     return this.#held >= this.#limit;
   }
 
-  /** How many bytes the next fetch may read. */
-  allowance(): number {
-    return Math.max(MIN_FETCH_BYTES, Math.floor((this.#limit - this.#held) / 2));
+  /** How many more bytes a fetch may read that already holds `own`. Negative if others have read a lot meanwhile. */
+  allowance(own = 0): number {
+    return Math.max(MIN_FETCH_BYTES, Math.floor((this.#limit - this.#held + own) / 2)) - own;
   }
 
   hold(bytes: number): void {

@@ -17,8 +17,8 @@ export interface ReadRound {
   /** After this time no further read from a store starts, provided that something was read. */
   readonly until: number;
   readonly isolation: Isolation;
-  /** An earlier round has read something. */
-  readonly begun: boolean;
+  /** The bytes that earlier rounds have added to the response. */
+  readonly earlier: number;
   readonly allocate: Allocate;
   /** The bytes read, which count against the limit. */
   read: number;
@@ -27,6 +27,11 @@ export interface ReadRound {
   /** The partitions that memory could not serve. */
   readonly near: PartitionFetch[];
   readonly archived: PartitionFetch[];
+}
+
+/** How much a round may still read. It shrinks when other fetches read while this one pauses. */
+export function bytesLeft({ context, limit, earlier, read, kept }: ReadRound): number {
+  return Math.min(limit - read, context.services.output.allowance(earlier + kept));
 }
 
 /** @returns false if the partition must be read from its store */
@@ -38,8 +43,7 @@ export function readFromMemory(
   share: number = round.limit,
 ): boolean {
   if (one.filtered !== undefined) return false;
-  const left = Math.min(share, round.limit - round.read);
-  const maxBytes = Math.min(one.asked.partitionMaxBytes - one.bytes, left, context.services.output.allowance());
+  const maxBytes = Math.min(one.asked.partitionMaxBytes - one.bytes, share, bytesLeft(round));
   const read = readRecent(shard, one.from, maxBytes, round.isolation, round.allocate);
   if (read === undefined || !checkKnownEpochs(one, shard, read.offsets)) return false;
   one.isLate = false;
@@ -47,8 +51,8 @@ export function readFromMemory(
   return true;
 }
 
-export function fits({ bytes }: ShardRead, { limit, read, begun }: ReadRound): boolean {
-  return bytes <= limit - read || (!begun && read === 0);
+export function fits({ bytes }: ShardRead, { limit, read, earlier }: ReadRound): boolean {
+  return bytes <= limit - read || earlier + read === 0;
 }
 
 /** The last argument is what the response gets of the read. */

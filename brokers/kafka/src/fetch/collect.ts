@@ -87,10 +87,10 @@ export class Collector {
   #newRound(): ReadRound {
     return {
       context: this.#context,
-      limit: Math.min(this.#limit - this.#total, this.#context.services.output.allowance()),
+      limit: this.#limit - this.#total,
       until: this.#readUntil,
       isolation: isolationOf(this.#request),
-      begun: this.#total > 0,
+      earlier: this.#total,
       // a slice of Node's pool keeps the whole pool buffer, so only a response that leaves at once may use it
       allocate: this.#request.minBytes <= 1 ? Buffer.allocUnsafe : Buffer.allocUnsafeSlow,
       read: 0,
@@ -106,6 +106,7 @@ export class Collector {
 
   #isDone({ read, kept }: ReadRound, woken: number): boolean {
     this.#total += kept;
+    if (this.#context.services.output.allowance(this.#total) <= 0) return true;
     // the next wait could end at once too: respond instead of spinning
     if (this.#positions.length > 0 && read === 0 && this.#rounds > 1 && (woken === 0 || this.#total > 0)) return true;
     return this.#total >= Math.min(this.#request.minBytes, this.#limit) || this.#positions.some(mustRespond);

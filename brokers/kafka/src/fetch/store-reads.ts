@@ -4,7 +4,7 @@ import { instanceAt, offsetsIfOpen } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
 import type { FilteredRead } from '../filtered/filtered-read.ts';
 import { failureOf, isStoreDown } from '../storage-errors.ts';
-import { addRead, fits, type ReadRound, readFromMemory, STEP_BYTES_LOG } from './add-read.ts';
+import { addRead, bytesLeft, fits, type ReadRound, readFromMemory, STEP_BYTES_LOG } from './add-read.ts';
 import { checkDivergence, checkEpochs, checkKnownEpochs } from './fetch-epochs.ts';
 import { checkLeaderEpoch } from './leader-epoch.ts';
 import { mustRespond, type PartitionFetch } from './partition-fetch.ts';
@@ -15,7 +15,7 @@ const SLOW_READ_MS = 1;
 const MAX_AHEAD = 128;
 
 export async function readFromStores(ordered: (PartitionFetch | undefined)[], round: ReadRound): Promise<void> {
-  const { context, limit, until, isolation } = round;
+  const { context, until, isolation } = round;
   const { clock } = context.services;
   const { isMixed } = context.instances;
   let prefetchedTo = 0;
@@ -29,9 +29,9 @@ export async function readFromStores(ordered: (PartitionFetch | undefined)[], ro
     const { shard } = one;
     if (shard === undefined || mustRespond(one) || context.signal.aborted) continue;
     if (at > 0 && at >= prefetchedTo && readFromMemory(context, one, shard, round)) continue;
-    const left = limit - round.read;
+    const left = bytesLeft(round);
     const now = clock.monotonic();
-    const full = (round.begun || round.read > 0) && (left <= 0 || now >= until);
+    const full = round.earlier + round.read > 0 && (left <= 0 || now >= until);
     // opening the shard may wait for its store
     if (full && (one.offsets !== undefined || (isMixed && offsetsIfOpen(shard) === undefined))) continue;
     const maxBytes = Math.max(1, Math.min(one.asked.partitionMaxBytes - one.bytes, left));
@@ -75,7 +75,7 @@ function readAhead(
   round: ReadRound,
 ): number {
   const { context, isolation } = round;
-  const left = round.limit - round.read;
+  const left = bytesLeft(round);
   const share = Math.max(MIN_READ_AHEAD_BYTES, lastBytes, Math.floor(left / Math.max(1, ordered.length - next)));
   const end = Math.min(ordered.length, next + Math.min(MAX_AHEAD, Math.floor(left / share)));
   for (let at = Math.max(next, started); at < end; at++) {
