@@ -5,10 +5,7 @@
 //   --mutants     run each mutant until a seed detects it
 //   --only NAME   `nodes`, `operators`, `handovers`, `half-dead`, `clocks`, `full-disks`, `mtu`,
 //                 `members`, `meta`, `founding`, `rejoin`, `journal` or `io-errors`
-
-import { spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
 import { MUTANTS as JOURNAL_MUTANTS } from '../../../engines/journal/test/sim/mutants.ts';
 import { World as Journal } from '../../../engines/journal/test/sim/world.ts';
@@ -140,29 +137,11 @@ let passed = 0;
 let failed = 0;
 
 for (const world of worlds)
-  if (worlds.length > 1) await runInOwnProcess(world);
-  else if (values.seed !== undefined) await replay(world, Number(values.seed));
+  if (values.seed !== undefined) await replay(world, Number(values.seed));
   else if (values.mutants) await catchMutants(world);
   else await runSeeds(world);
 console.log(`${passed} passed, ${failed} failed`);
 process.exit(failed > 0 ? 1 : 0);
-
-/**
- * A run ends without closing its nodes, and Node keeps a combined abort signal while it has listeners. One process for
- * all worlds would therefore grow by gigabytes, and spend its time on garbage collection.
- */
-async function runInOwnProcess({ name }) {
-  const args = [...process.execArgv, ...process.argv.slice(1), '--from', values.from, '--only', name];
-  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
-  let totals = null;
-  for await (const line of createInterface(child.stdout)) {
-    totals = /^(\d+) passed, (\d+) failed$/.exec(line);
-    if (totals === null) console.log(line);
-  }
-  // a process that crashed has no totals
-  passed += Number(totals?.[1] ?? 0);
-  failed += Number(totals?.[2] ?? 1);
-}
 
 /** Loads the Meta simulation, once for each copy of the source code. */
 function metaWorld(copy = '') {

@@ -87,7 +87,9 @@ export class SegmentIndex {
   async #listAndWatch(): Promise<void> {
     const { rows } = this.#options;
     const attempt = new AbortController();
-    const signal = AbortSignal.any([attempt.signal, this.#closing.signal]);
+    const { signal } = attempt;
+    // Node would keep the watch of an `AbortSignal.any` alive, and with it a simulated node that was killed
+    this.#closing.signal.addEventListener('abort', () => attempt.abort(), { signal });
     const unlisted = new Set(this.#segments.keys());
     /** The listing skips these rows, because its page may be older than the watch's event. */
     let watched: Set<SegmentId> | undefined = new Set();
