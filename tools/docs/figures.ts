@@ -43,8 +43,8 @@ function tableOf(figures: readonly Figure[]): string {
     ];
   });
   const table = [head, head.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |\n`).join('');
-  const disk = figures.find((figure) => figure.disk !== undefined)?.disk;
+  const { disk, what } = figures.find((figure) => figure.disk !== undefined) ?? {};
   if (disk === undefined) return table;
   const [median, p99] = [disk['ms p50'], disk['ms p99']].map((ms) => ms.toPrecision(2));
-  return `${table}\nIn the same run, a synced write to the disk itself took ${median} ms (p50) and ${p99} ms (p99).\n`;
+  return `${table}\nIn the run of "${what}", a synced write to the disk itself took ${median} ms (p50) and ${p99} ms (p99).\n`;
 }

@@ -40,7 +40,7 @@ export function readFromMemory(
   one: PartitionFetch,
   shard: Shard,
   round: ReadRound,
-  share: number = round.limit,
+  share: number = Number.POSITIVE_INFINITY,
 ): boolean {
   if (one.filtered !== undefined) return false;
   const maxBytes = Math.min(one.asked.partitionMaxBytes - one.bytes, share, bytesLeft(round));

@@ -6,7 +6,7 @@ import type { Flushable, TurnWriter } from './turn-writer.ts';
 
 const NO_BYTES = Buffer.alloc(0);
 
-/** Adapts a TCP socket for a connection. It makes one write for the responses of a turn, and bounds unread output. */
+/** Adapts a TCP socket for a connection. Responses that are ready together share a write. Unread output is bounded. */
 export class SocketPort implements ConnectionPort, Flushable {
   #socket: Socket;
   readonly #services: Services;

@@ -87,9 +87,9 @@ async function scanObject(
 }
 
 /** Two copies of a cluster may have used one id for different records, which must not be mixed. */
-function ofLastWriter(runs: readonly FoundRun[]): FoundRun[] {
+function ofLastWriter(runs: readonly FoundRun[]): readonly FoundRun[] {
   const writerOf = ({ pointer }: FoundRun): string => sessionOfLog(pointer.object);
-  if (new Set(runs.map(writerOf)).size === 1) return [...runs];
+  if (new Set(runs.map(writerOf)).size === 1) return runs;
   const orderOf = (a: FoundRun, b: FoundRun): number =>
     a.putAt - b.putAt || writerOf(a).localeCompare(writerOf(b), 'en', { numeric: true });
   const last = writerOf(runs.reduce((a, b) => (orderOf(a, b) >= 0 ? a : b)));
