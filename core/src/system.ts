@@ -3,6 +3,8 @@
  * clocks and randomness.
  */
 import { randomBytes, randomUUID } from 'node:crypto';
+// the global of this name is a getter, which costs as much as the reading
+import { performance } from 'node:perf_hooks';
 import type { Clock, Counter, Histogram, Logger, Metrics, Random, Timer } from './world.ts';
 
 /** Node fires a timer immediately if its delay exceeds this (24.8 days). */

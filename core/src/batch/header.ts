@@ -85,6 +85,16 @@ export function peekHeader(bytes: Uint8Array, at = 0): BatchHeader {
   return peeked;
 }
 
+/** Like {@link peekHeader}, for the checks that need nothing else. */
+export function peekAttributes(batch: Uint8Array): Pick<BatchHeader, 'attributes'> {
+  peeked.attributes = int16At(batch, 21);
+  return peeked;
+}
+
+export function maxTimestampOf(batch: Uint8Array): number {
+  return int64Of(int32At(batch, 35), int32At(batch, 39));
+}
+
 /** One past the last offset of the batch. */
 export function nextOffset(header: BatchHeader): number {
   return header.baseOffset + header.lastOffsetDelta + 1;
@@ -95,7 +105,7 @@ export function codecOf(header: Pick<BatchHeader, 'attributes'>): Codec | undefi
 }
 
 /** True when readers see the batch's `maxTimestamp` in place of the records' own times. */
-export function isLogAppendTime(header: BatchHeader): boolean {
+export function isLogAppendTime(header: Pick<BatchHeader, 'attributes'>): boolean {
   return (header.attributes & 0x08) !== 0;
 }
 

@@ -77,7 +77,7 @@ export class Copier {
       const { epochs = [], end } = this.#head;
       const sourceEpoch = epochs.findLast(({ base }) => base < committed)?.epoch ?? -1;
       const hasStarted = committed > 0 || this.#head.epochs !== undefined;
-      const open = this.#parts.dispatcher.state.transactions.list();
+      const open = this.#parts.state.derived.transactions.list();
       return { logStart, end: end ?? committed, sourceEpoch, hasStarted, isClosed: end !== undefined, open };
     });
   }
@@ -100,7 +100,7 @@ export class Copier {
     return this.#inOrder(async () => {
       await this.#admit();
       await this.#logEnd.settle();
-      if (this.#parts.dispatcher.state.transactions.list().some(isAborted)) await this.#logEnd.reset(isAborted);
+      if (this.#parts.state.derived.transactions.list().some(isAborted)) await this.#logEnd.reset(isAborted);
     });
   }
 
@@ -113,13 +113,13 @@ export class Copier {
   }
 
   promote(): Promise<void> {
-    const { log, dispatcher } = this.#parts;
+    const { log, state } = this.#parts;
     return this.#inOrder(async () => {
       await log.ownAndRecover();
       if (this.#head.isPromoted) return;
       if (log.topic.mirror?.state !== 'promoting') throw this.#wrongState('the topic is not being promoted');
       await this.#logEnd.settle();
-      const { transactions, producers } = dispatcher.state;
+      const { transactions, producers } = state.derived;
       // stored first, because the markers take offsets that the source may use for records
       if (this.#head.end === undefined)
         await this.#store({ end: log.committed, aborted: transactions.list().slice(0, MAX_LISTED_ABORTS) });

@@ -54,7 +54,7 @@ export class LogEnd {
     await this.#reserve(end);
     const to = instanceOf(environment, log.topic.settings.engine);
     const now = Math.floor(timeToStore(environment.clock));
-    const before = dispatcher.state.encode(deletionTime(environment.clock));
+    const before = this.#parts.state.derived.encode(deletionTime(environment.clock));
     const state = ShardState.decode(before, log.where);
     for (const { header, bytes } of batches) patchOffsetAndEpoch(bytes, header.baseOffset, epoch);
     const bytes = batches.reduce((sum, { header }) => sum + header.bytes, 0);
@@ -83,7 +83,7 @@ export class LogEnd {
   async reset(isAborted: (open: BegunTransaction) => boolean): Promise<void> {
     await this.seal();
     const { log, dispatcher } = this.#parts;
-    const { state } = dispatcher;
+    const state = this.#parts.state.derived;
     const aborted = state.transactions.list().flatMap((open) => (isAborted(open) ? open.producerId : []));
     await this.#commit(log.committed, resetState(state, aborted), () => {
       const last = log.rows.at(-1);
@@ -119,13 +119,14 @@ export class LogEnd {
 
   async #reserve(end: number): Promise<void> {
     const { recorder } = this.#parts.log;
-    if (end >= recorder.reserved) await new Promise<void>((resolve, reject) => recorder.reserve(end, resolve, reject));
+    if (end >= this.#parts.state.reserved)
+      await new Promise<void>((resolve, reject) => recorder.reserve(end, resolve, reject));
   }
 
   async #commit(end: number, state: ShardState, plan: () => ChainChange | undefined): Promise<void> {
     const { log, dispatcher } = this.#parts;
     await log.change(plan);
-    dispatcher.state = state;
+    this.#parts.state.derived = state;
     dispatcher.startFrom(end);
     log.waiters.wake();
     log.requestRound();

@@ -9,6 +9,7 @@ import type { EngineInstance } from '../storage-options.ts';
 import { type HeadRow, type SegmentRow, segmentId } from './chain.ts';
 import type { ChainChange, ChainStore } from './chain-store.ts';
 import { mayStoreOn, ownDisk, remoteDiskOf, type ShardEnvironment } from './environment.ts';
+import type { LogState } from './log-state.ts';
 import { OffsetRate } from './offset-rate.ts';
 
 /** The minimum number of offsets reserved in Meta at a time. */
@@ -30,17 +31,17 @@ const MAX_ROWS = 100;
  */
 const MAX_DEFERRED_DELETES = 16;
 
+type Reservation = Pick<LogState, 'reserved' | 'reserveAt'>;
+
 export class ChainRecorder {
   readonly #environment: ShardEnvironment;
   readonly #store: ChainStore;
+  readonly #state: Reservation;
   readonly #topicId: string;
   readonly #shard: number;
   #nextSeq = 1;
-  #reserved = 0;
   #reserving: Promise<void> | undefined;
   readonly #rate: OffsetRate;
-  /** The offset at which the reservation is next checked. Never above {@link reserved}. */
-  #nextCheckAt = 0;
   /** How many offsets to reserve. */
   #step = RESERVE_STEP;
   /** Rows of upcoming segments, in the order in which they will be used. */
@@ -50,7 +51,8 @@ export class ChainRecorder {
   #unrecorded: SegmentRow[] = [];
   #unused: SegmentRow[] = [];
 
-  constructor(environment: ShardEnvironment, store: ChainStore, topicId: string, shard: number) {
+  constructor(environment: ShardEnvironment, store: ChainStore, state: Reservation, topicId: string, shard: number) {
+    this.#state = state;
     this.#environment = environment;
     this.#store = store;
     this.#topicId = topicId;
@@ -58,14 +60,9 @@ export class ChainRecorder {
     this.#rate = new OffsetRate(environment.clock);
   }
 
-  /** Every offset below this may be assigned. */
-  get reserved(): number {
-    return this.#reserved;
-  }
-
   loaded(rows: readonly SegmentRow[], head: HeadRow): void {
     this.#nextSeq = rows.reduce((highest, row) => Math.max(highest, row.seq + 1), head.nextSeq);
-    this.#reserved = head.reserved;
+    this.#state.reserved = head.reserved;
   }
 
   /** A sequence number and id for a segment. `head` must be committed with the first row that uses it. */
@@ -110,12 +107,12 @@ export class ChainRecorder {
    * segment's row.
    */
   async takeOver(head: Partial<HeadRow>, next: number, row: SegmentRow | undefined): Promise<void> {
-    const reserved = Math.max(this.#reserved, next + RESERVE_STEP);
+    const reserved = Math.max(this.#state.reserved, next + RESERVE_STEP);
     await this.#store.commit({
       head: { ...head, reserved, nextSeq: this.#nextSeq },
       puts: row === undefined ? [] : [row],
     });
-    this.#reserved = reserved;
+    this.#state.reserved = reserved;
     this.#prepared = row === undefined ? [] : [row];
   }
 
@@ -132,7 +129,7 @@ export class ChainRecorder {
     },
     end: number,
   ): Promise<void> {
-    const reserved = Math.max(this.#reserved, end + RESERVE_STEP);
+    const reserved = Math.max(this.#state.reserved, end + RESERVE_STEP);
     const puts = [...change.puts];
     const deletes = change.deletes.map((row) => row.seq);
     while (puts.length + deletes.length > MAX_ROWS) {
@@ -143,7 +140,7 @@ export class ChainRecorder {
     const otherPuts = deleteLater(this.#environment, change.deletes.slice(-MAX_DEFERRED_DELETES));
     const prepared = change.next === undefined ? [] : [change.next];
     await this.#store.commit({ head, puts: [...puts, ...prepared], deletes, otherPuts });
-    this.#reserved = reserved;
+    this.#state.reserved = reserved;
     this.#prepared = prepared;
   }
 
@@ -220,13 +217,13 @@ export class ChainRecorder {
     await this.record();
   }
 
-  /** Whether less than half of the desired reservation is left after `next`, and no reservation is in progress. */
+  /** From `reserveAt` on: whether under half of the desired reservation is left, and none is in progress. */
   isRunningLow(next: number): boolean {
-    if (next < this.#nextCheckAt || this.#reserving !== undefined) return false;
-    this.#nextCheckAt = next + CHECK_EVERY_OFFSETS;
+    if (this.#reserving !== undefined) return false;
+    this.#state.reserveAt = next + CHECK_EVERY_OFFSETS;
     const wanted = Math.ceil(this.#rate.at(next) * RESERVE_MS);
     this.#step = Math.min(Math.max(RESERVE_STEP, wanted), MAX_RESERVED);
-    return next + this.#step / 2 > this.#reserved;
+    return next + this.#step / 2 > this.#state.reserved;
   }
 
   /** Reserves more offsets. Call it when {@link isRunningLow} returns true. */
@@ -235,7 +232,7 @@ export class ChainRecorder {
     this.#reserving = this.#store
       .commit({ head: { reserved } })
       .then(() => {
-        this.#reserved = reserved;
+        this.#state.reserved = reserved;
       }, failed)
       .finally(() => {
         this.#reserving = undefined;

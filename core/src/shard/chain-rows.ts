@@ -4,10 +4,14 @@ import type { ChainChange } from './chain-store.ts';
 
 /** The in-memory chain of a shard, without the open segment. Only this class changes it, in step with Meta. */
 export class ChainRows {
+  readonly #state: { logStart: number };
   #live: SegmentRow[] = [];
   #deleting: SegmentRow[] = [];
-  #logStart = 0;
   #gaps: ShardOffsets['gaps'];
+
+  constructor(state: { logStart: number }) {
+    this.#state = state;
+  }
 
   /** The sealed and lost segments, ordered by base. They cover all offsets from the oldest segment to the open one. */
   get live(): readonly SegmentRow[] {
@@ -24,15 +28,11 @@ export class ChainRows {
     return this.#gaps;
   }
 
-  get logStart(): number {
-    return this.#logStart;
-  }
-
   /** Replaces the whole chain with these rows. */
   reset(rows: readonly SegmentRow[], logStart: number): void {
     this.#setLive(rows);
     this.#deleting = rows.filter((row) => row.state === 'DELETING');
-    this.#logStart = logStart;
+    this.#state.logStart = logStart;
   }
 
   /** Adds the segment that has just been sealed. */
@@ -46,7 +46,7 @@ export class ChainRows {
     const withoutReplaced = (rows: readonly SegmentRow[]): SegmentRow[] => rows.filter((row) => !replaced.has(row.seq));
     this.#setLive([...withoutReplaced(this.#live), ...puts]);
     this.#deleting = [...withoutReplaced(this.#deleting), ...puts.filter((row) => row.state === 'DELETING')];
-    this.#logStart = head?.logStart ?? this.#logStart;
+    this.#state.logStart = head?.logStart ?? this.#state.logStart;
   }
 
   #setLive(rows: readonly SegmentRow[]): void {

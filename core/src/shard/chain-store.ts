@@ -50,6 +50,7 @@ export class ChainStore {
   readonly #topicId: string;
   readonly #shard: number;
   readonly #cluster: { readonly node: number } | undefined;
+  readonly #state: { epoch: number };
   #head: HeadRow = NEW_HEAD;
   #headRevision = 0;
   #liveRevision = 0;
@@ -70,7 +71,9 @@ export class ChainStore {
     topicId: string;
     shard: number;
     cluster?: { readonly node: number } | undefined;
+    state: { epoch: number };
   }) {
+    this.#state = options.state;
     this.#meta = options.meta;
     this.#clock = options.clock;
     this.#random = options.random;
@@ -101,10 +104,15 @@ export class ChainStore {
     if (live === undefined) throw new StorageError('TOPIC_UNKNOWN', 'the topic was deleted', { where: key });
     this.#liveRevision = live.revision;
     const known = head === undefined ? NEW_HEAD : headCodec.decode(head.value, key);
-    this.#head = { ...known, epoch: Math.max(known.epoch, epoch) };
+    this.#setHead({ ...known, epoch: Math.max(known.epoch, epoch) });
     this.#isOwnerRowBehind = this.#cluster !== undefined && epoch < known.epoch;
     this.#headRevision = head?.revision ?? 0;
     return await this.readRows();
+  }
+
+  #setHead(head: HeadRow): void {
+    this.#head = head;
+    this.#state.epoch = head.epoch;
   }
 
   /** The chain as it is in Meta. Any node may read it. */
@@ -243,7 +251,7 @@ export class ChainStore {
         retryable: true,
       });
     if (change.head !== undefined) {
-      this.#head = head;
+      this.#setHead(head);
       this.#headRevision = result.revision;
     }
     if (writesOwnerRow) this.#ownerRevision = owner === this.#cluster?.node ? result.revision : HANDED_OVER;

@@ -37,18 +37,19 @@ export class Checkpoints {
     this.#id = id;
     this.#writer = writer;
     this.#clock = clock;
-    this.#madeAt = clock.monotonic();
+    this.#madeAt = Math.floor(clock.monotonic());
   }
 
-  /** Must be called after every commit. */
-  storeIfDue(at: number, state: ShardState, stats: SegmentStats): void {
+  /** Must be called after every commit, with the monotonic time at which the append was sent. */
+  storeIfDue(at: number, state: ShardState, stats: SegmentStats, sentAt: number): void {
     const bytes = stats.bytes - this.#bytes;
-    if (bytes < MIN_BYTES || this.#isStoring || this.#writer.checkpoint === undefined) return;
+    const isOverdue = sentAt - this.#madeAt >= CHECKPOINT_INTERVAL_MS;
+    const minBytes = isOverdue ? Math.max(MIN_BYTES, MIN_STATE_MULTIPLE * this.#stateBytes) : CHECKPOINT_INTERVAL_BYTES;
+    if (bytes < Math.min(minBytes, CHECKPOINT_INTERVAL_BYTES)) return;
+    if (this.#isStoring || this.#writer.checkpoint === undefined) return;
     const now = this.#clock.monotonic();
-    const minBytes = Math.max(MIN_BYTES, MIN_STATE_MULTIPLE * this.#stateBytes);
-    if (bytes < CHECKPOINT_INTERVAL_BYTES && (bytes < minBytes || now - this.#madeAt < CHECKPOINT_INTERVAL_MS)) return;
     this.#bytes = stats.bytes;
-    this.#madeAt = now;
+    this.#madeAt = Math.floor(now);
     const checkpoint = encodeSegmentCheckpoint(this.#id, { at, state, stats }, deletionTime(this.#clock));
     if (checkpoint === undefined) return;
     this.#stateBytes = checkpoint.state.length;

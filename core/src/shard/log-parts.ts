@@ -4,9 +4,8 @@ import type { WaitSet } from '../wait/waiter.ts';
 import type { AppendEntry } from './append-entry.ts';
 import type { ChainRows } from './chain-rows.ts';
 import type { Dispatcher } from './dispatcher.ts';
+import type { LogState } from './log-state.ts';
 import type { LogView } from './log-view.ts';
-import type { OpenSegment } from './open-segment.ts';
-import type { LogState } from './phase.ts';
 
 /** The internals that a log shares only with the classes that drive its phases. */
 export interface LogParts {
@@ -16,12 +15,8 @@ export interface LogParts {
   readonly dispatcher: Dispatcher;
 }
 
-/**
- * The view of a `ShardLog` for the classes that drive its phases. They also replace its open segment and decide whether
- * it is available.
- */
+/** The view of a `ShardLog` for the classes that drive its phases. They also decide whether it is available. */
 export interface PhaseHost extends LogView {
-  open: OpenSegment | undefined;
   unavailable: StorageError | undefined;
   readonly waiters: WaitSet;
   ownAndRecover(): Promise<void>;

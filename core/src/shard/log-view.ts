@@ -7,8 +7,8 @@ import type { ChainRows } from './chain-rows.ts';
 import type { ChainChange, ChainStore } from './chain-store.ts';
 import type { Copies } from './copies.ts';
 import type { ShardEnvironment } from './environment.ts';
+import type { Phase } from './log-state.ts';
 import type { OpenSegment } from './open-segment.ts';
-import type { Phase } from './phase.ts';
 
 /** The part of a `ShardLog` that reads, retention, moves and rewrites use. `ShardLog` documents the members. */
 export interface LogView {

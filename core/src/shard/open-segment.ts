@@ -22,6 +22,9 @@ const MAX_PREPARED = 64;
 /** The segment that currently receives appends. */
 export class OpenSegment {
   readonly row: SegmentRow;
+  /** The row's, so that appends and reads need not visit it. */
+  readonly base: number;
+  readonly instanceName: string;
   readonly writer: SegmentWriter;
   readonly originals: OriginalMethods | undefined;
   readonly instance: EngineInstance;
@@ -52,6 +55,8 @@ export class OpenSegment {
   ) {
     this.stats = stats;
     this.row = row;
+    this.base = row.base;
+    this.instanceName = row.instance;
     this.writer = writer;
     this.originals = originalMethodsOf(writer);
     this.instance = instance;
@@ -61,9 +66,9 @@ export class OpenSegment {
   }
 
   /** Whether the segment should be sealed, given a segment size of `bytes`. */
-  isFull(bytes: number, hasNext: boolean): boolean {
+  isFull(bytes: number, recorder: { readonly hasNext: boolean }): boolean {
     if (this.dispatchedBytes === 0 || this.dispatchedBytes < bytes) return false;
-    return hasNext || this.needsMeta || this.dispatchedBytes >= MAX_GROWTH_FACTOR * bytes;
+    return recorder.hasNext || this.needsMeta || this.dispatchedBytes >= MAX_GROWTH_FACTOR * bytes;
   }
 
   /** How many more bytes the segment accepts, given a segment size of `bytes`. */

@@ -6,7 +6,7 @@ import type { Dispatcher } from './dispatcher.ts';
 import { instanceOf } from './environment.ts';
 import { asStorageError } from './failure.ts';
 import type { LogParts, PhaseHost } from './log-parts.ts';
-import type { LogState } from './phase.ts';
+import type { LogState } from './log-state.ts';
 import { needsRecovery, takeOver } from './take-over.ts';
 
 const FIRST_RETRY_MS = 50;
@@ -14,8 +14,6 @@ const MAX_OPEN_RETRY_MS = 10_000;
 
 /** Loads a shard's chain, and takes the shard over when something must be sealed or appended. */
 export class Opener {
-  /** The shard's end offset when it was opened. Undefined while it is not open. */
-  openedEnd: number | undefined;
   readonly #log: PhaseHost;
   readonly #state: LogState;
   readonly #chain: ChainRows;
@@ -33,10 +31,6 @@ export class Opener {
     this.#state = state;
     this.#chain = chain;
     this.#dispatcher = dispatcher;
-  }
-
-  get isOpen(): boolean {
-    return this.openedEnd !== undefined;
   }
 
   /** The epoch that the shard had when it was first loaded. */
@@ -85,7 +79,7 @@ export class Opener {
   reset(): void {
     this.#state.enter('new');
     this.#loaded = undefined;
-    this.openedEnd = undefined;
+    this.#state.openedEnd = undefined;
   }
 
   /** Advances to a phase in which the waiting appends can be served. */
@@ -125,7 +119,7 @@ export class Opener {
         this.#log.lostOwnership(error);
       throw error;
     }
-    this.openedEnd = this.#log.committed;
+    this.#state.openedEnd = this.#log.committed;
     this.#log.requestRound();
     this.#dispatcher.pump();
     this.#state.notifyChange();
@@ -151,7 +145,7 @@ export class Opener {
           : undefined,
       });
       this.#installRows(taken.rows, taken.logStart);
-      this.#dispatcher.state = taken.state;
+      this.#state.derived = taken.state;
       // keep the error that stopped the log: `Shards` uses it to decide whether to start a new log when the shard
       // returns to this node
       if (this.#state.is('stopped')) throw this.#log.unavailable;

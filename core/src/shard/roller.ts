@@ -7,9 +7,9 @@ import type { Dispatcher } from './dispatcher.ts';
 import { instanceOf } from './environment.ts';
 import { asStorageError } from './failure.ts';
 import type { LogParts, PhaseHost } from './log-parts.ts';
+import type { LogState } from './log-state.ts';
 import { openNextSegment } from './next-segment.ts';
 import type { OpenSegment } from './open-segment.ts';
-import type { LogState } from './phase.ts';
 import { sealedRow } from './recovery.ts';
 
 const RETRY_MS = 200;
@@ -55,7 +55,7 @@ export class Roller {
         where: open.row.id,
       });
     if (open.needsMeta) await open.recorded;
-    this.#log.open = undefined;
+    this.#state.open = undefined;
     if (open.stats.batches === 0) {
       this.#log.recorder.markUnused(open.row);
       await open.writer.close();
@@ -73,7 +73,7 @@ export class Roller {
 
   /** Adds a segment that its engine has sealed to the chain. */
   addSealed(open: OpenSegment, end: number): void {
-    const row = sealedRow(open.row, end, open.stats, this.#dispatcher.state, deletionTime(this.#log.environment.clock));
+    const row = sealedRow(open.row, end, open.stats, this.#state.derived, deletionTime(this.#log.environment.clock));
     this.#chain.add(row);
     this.#log.recorder.sealed(row);
   }
@@ -81,13 +81,13 @@ export class Roller {
   async #openNext(): Promise<void> {
     const isWanted = (): boolean => this.#state.is('rolling');
     const open = await openNextSegment(this.#log, instanceOf(this.#log.environment, this.#log.topic.settings.engine), {
-      state: this.#dispatcher.state,
+      state: this.#state.derived,
       isForMarkers: this.#dispatcher.needsMarkerSegment,
       isWanted,
     });
     if (open === undefined) return;
     this.#dispatcher.startFrom(this.#log.committed);
-    this.#log.open = open;
+    this.#state.open = open;
     this.#loggedErrorCode = undefined;
   }
 

@@ -14,7 +14,7 @@ import { type RewriteOptions, rewrite, sweepCopies } from './rewrite.ts';
 
 export async function upkeep(log: ShardLog): Promise<void> {
   if (log.phase === 'new' || log.phase === 'stopped' || log.unavailable !== undefined) return;
-  if (log.open !== undefined && log.isOld(log.open)) await log.rollNow();
+  if (log.open !== undefined && log.isOld(log.open, log.environment.clock.monotonic())) await log.rollNow();
   // retry a handover that was requested earlier, when the node was down or an error occurred
   const next = nodeWithLocalSegments(log) ?? log.environment.cluster?.targetOf(log.topic.id, log.index);
   if (next !== undefined) return log.handOver(next);

@@ -5,8 +5,8 @@ import { shortSegmentError, withAcknowledged } from './acknowledged-end.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import { asStorageError, needsOperator } from './failure.ts';
 import type { LogParts, PhaseHost } from './log-parts.ts';
+import type { LogState } from './log-state.ts';
 import type { OpenSegment } from './open-segment.ts';
-import type { LogState } from './phase.ts';
 import type { Roller } from './roller.ts';
 
 const FIRST_RETRY_MS = 50;
@@ -97,7 +97,7 @@ export class WriterRecovery {
     if (end < this.#log.committed || this.#dispatcher.queue.isCutBy(end))
       throw shortSegmentError(open.row.id, end, this.#log.committed);
     const requeued = this.#dispatcher.recovered(end, open);
-    this.#log.open = undefined;
+    this.#state.open = undefined;
     open.writer.close().catch(() => {}); // the writer has already failed
     this.#log.environment.counters.recoveries.value++;
     this.#log.environment.counters.redispatched.value += requeued;

@@ -13,7 +13,7 @@ it('a change after a handover fails without a commit', async () => {
   ];
   await meta.commit({ id: 'topic', puts });
   const world = { meta, clock: new VirtualClock(), random: new SeededRandom(1) };
-  const store = new ChainStore({ ...world, topicId: 't', shard: 0, cluster: { node: 1 } });
+  const store = new ChainStore({ ...world, topicId: 't', shard: 0, cluster: { node: 1 }, state: {} });
   await store.load();
   await store.commit({ owner: 2 });
   const commit = vi.spyOn(meta, 'commit');

@@ -11,7 +11,7 @@ function segment(id, clock, stored) {
   const stats = new SegmentStats();
   return (end) => {
     stats.bytes += 4 * 1024 * 1024;
-    checkpoints.storeIfDue(end, new ShardState(), stats);
+    checkpoints.storeIfDue(end, new ShardState(), stats, clock.monotonic());
   };
 }
 

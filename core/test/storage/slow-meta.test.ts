@@ -28,6 +28,7 @@ async function openStore() {
   const meta = new MemoryMeta();
   await meta.commit({ id: 'topic', puts: [{ key: liveKey('t'), value: new Uint8Array(0) }] });
   const store = new ChainStore({
+    state: {},
     meta,
     clock: new VirtualClock(),
     random: new SeededRandom(1),
