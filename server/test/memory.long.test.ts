@@ -53,7 +53,7 @@ test("without a cgroup, the total is a small machine's memory", async () => {
 
 test("the total is the container's limit unless it is set, and never raises a limit", async () => {
   expect(await planOf(512 * MiB)).toMatchObject({ totalBytes: 512 * MiB, requestBytes: 32 * MiB });
-  expect((await planOf(1024 * MiB)).requestBytes).toBe(90 * MiB);
+  expect((await planOf(1024 * MiB)).requestBytes).toBe(81 * MiB);
   const plan = await planOf(512 * MiB, 'memory.totalBytes=64GiB');
   expect(plan.requestBytes).toBe(128 * MiB);
   expect(plan.warnings()).toEqual([expect.stringContaining("the container's limit is 512 MiB")]);
@@ -86,6 +86,7 @@ test('a total lowers the pools, except for the memory engine and explicit settin
       'engines.local.tail': 40,
       'engines.memory.records': 256,
       'brokers.kafka.responses': 16,
+      'brokers.mqtt.name-index': 12,
       'brokers.amqp.queues': 50,
       'brokers.amqp.unacknowledged': 16,
       'brokers.amqp.uncommitted': 200,

@@ -53,6 +53,7 @@ export { holdFilters, indexedFeed } from './mqtt/fanout/indexed-feed.ts';
 export { type StartEpochs, subscriptionWants } from './mqtt/fanout/subscription.ts';
 export { BRIDGE_DEAD_LETTER_PREFIX } from './mqtt/mapping/mapping.ts';
 export { StringCache } from './mqtt/message/string-cache.ts';
+export { DEFAULT_NAME_INDEX_BYTES } from './mqtt/name-index/name-index.ts';
 export { isEnrolled } from './mqtt/retained/enrolled-topics.ts';
 export { certificatesExpireAt } from './net/certificate-expiry.ts';
 export { ChunkBuffer } from './net/chunk-buffer.ts';

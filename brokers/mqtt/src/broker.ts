@@ -112,6 +112,7 @@ export class MqttBroker implements Broker {
       metrics,
       readBytes: READ_BYTES,
       maxDecompressedBytes: MAX_DECOMPRESSED_BYTES,
+      nameIndexBytes: ctx.config.nameIndexBytes,
     });
     const publisher = new Publisher({
       protocol: PROTOCOL,

@@ -1,4 +1,5 @@
 import { type ListenerSettings, listenersSchema, type MappingRule } from '@robustmq/broker-common';
+import { DEFAULT_NAME_INDEX_BYTES } from '@robustmq/broker-common/internal';
 import type { JsonSchema } from '@robustmq/core';
 import { CLIENT_HOST_SCHEMA, INSECURE_SCHEMA } from '@robustmq/core/internal';
 import { type BridgeSettings, bridgesSchema } from './bridges/settings.ts';
@@ -15,6 +16,7 @@ export interface MqttSettings {
   readonly maxInflight: number;
   readonly maxQueuedBytes: number;
   readonly maxQueuedMessages: number;
+  readonly nameIndexBytes?: number;
   readonly maxSubscriptions: number;
   readonly maxSessionExpiryMs: number;
   readonly maxKeepAliveMs: number;
@@ -90,6 +92,12 @@ export const settingsSchema: JsonSchema = {
       minimum: 1,
       default: 1000,
       description: 'Number of messages that wait in memory for one slow client; see maxQueuedBytes.',
+    },
+    nameIndexBytes: {
+      type: 'integer',
+      minimum: 1_048_576,
+      default: DEFAULT_NAME_INDEX_BYTES,
+      description: "Memory for the index that finds offline sessions' messages. With less, it reads more from storage.",
     },
     maxSubscriptions: {
       type: 'integer',

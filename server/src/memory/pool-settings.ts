@@ -58,8 +58,11 @@ export const POOL_SETTINGS: Readonly<Record<string, readonly PoolSetting[]>> = {
     { name: 'maxResponseBytes', full: 256 * MiB, least: 16 * MiB },
     { name: 'keyIndexBytes', full: 48 * MiB, least: 12 * MiB },
   ],
-  // for each slow client
-  mqtt: [{ name: 'maxQueuedBytes', full: MiB, least: MiB / 4, times: 0 }],
+  mqtt: [
+    { name: 'nameIndexBytes', full: 64 * MiB, least: 12 * MiB },
+    // for each slow client
+    { name: 'maxQueuedBytes', full: MiB, least: MiB / 4, times: 0 },
+  ],
   amqp: [
     { name: 'maxQueueMemoryBytes', full: 256 * MiB, least: 20 * MiB, fits: [1.25, 'maxMessageBytes'] },
     { name: 'maxUnacknowledgedBytes', full: 1024 * MiB, least: 16 * MiB },

@@ -13,6 +13,8 @@ export interface LiveFeedOptions {
   readonly maxDecompressedBytes: number;
   /** A subscriber that lags by more than this loses QoS 0 messages. Defaults to one minute. */
   readonly maxLagMs?: number;
+  /** Memory for the index of offline sessions. Defaults to 64 MiB. */
+  readonly nameIndexBytes?: number | undefined;
   /** @internal Without it, the name index exists only in memory, and only for this node's shards. */
   readonly broker?: Pick<BrokerContext, 'instance' | 'meta' | 'nodes' | 'node' | 'random'>;
 }

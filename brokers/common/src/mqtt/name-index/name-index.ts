@@ -9,7 +9,7 @@ import type { LiveFeedOptions } from '../fanout/live-feed-options.ts';
 import { hashPrefixes, prefixesOf } from './prefixes.ts';
 import { WANTED_KEY, type Want, wantedCodec } from './wanted-row.ts';
 
-const MEMORY_BYTES = 64 * 1024 * 1024;
+export const DEFAULT_NAME_INDEX_BYTES: number = 64 * 1024 * 1024;
 /** A new index begins this far before the end, because the owner learns of a subscription with a delay. */
 const START_MARGIN = 16_384;
 /** With more filters, reading the log is faster. */
@@ -48,7 +48,7 @@ export class NameIndex {
   readonly #lookups = new WeakMap<Shard, { readonly limit: Semaphore; pausedUntil: number }>();
 
   constructor(options: LiveFeedOptions) {
-    const { clock, logger, metrics, protocol, broker } = options;
+    const { clock, logger, metrics, protocol, broker, nameIndexBytes = DEFAULT_NAME_INDEX_BYTES } = options;
     this.#options = options;
     this.#random = broker?.random ?? systemRandom;
     this.#index = new LogIndex({
@@ -57,8 +57,8 @@ export class NameIndex {
       meta: broker?.meta,
       random: this.#random,
       signal: this.#stop.signal,
-      cacheBytes: MEMORY_BYTES / 2,
-      recentBytes: MEMORY_BYTES / 2,
+      cacheBytes: nameIndexBytes / 2,
+      recentBytes: nameIndexBytes / 2,
       startMargin: START_MARGIN,
       hashRecord: ({ key }, hashes, shapes) => key && hashPrefixes(key, shapes, hashes),
       shapesOf: (topic) => this.#shapesOf(topic),
