@@ -21,6 +21,9 @@ import { NumberedCommits } from './numbered-commits.ts';
 import { PortBatcher } from './port-batcher.ts';
 import { type CallMessage, type Calls, type FromMember, packFailure, type ToMember } from './service.ts';
 
+/** More would delay the member's heartbeats. */
+const MAX_KEYS = 256;
+
 interface Call {
   readonly message: CallMessage;
   readonly resolve: (value: never) => void;
@@ -37,6 +40,7 @@ export class RaftClient implements Meta {
   readonly #commits: NumberedCommits;
   readonly #hub = new WatchHub(0);
   readonly #calls = new Map<number, Call>();
+  #reads: { readonly keys: string[]; readonly rows: Promise<ReadonlyMap<string, MetaEntry>> } | undefined;
   #count = 0;
   #revision = 0;
   #health = '';
@@ -77,8 +81,15 @@ export class RaftClient implements Meta {
     for (const asked of this.#pendingJoins.splice(0)) this.#onMessage(asked);
   }
 
+  /** The reads of one tick share a call, since thousands of shards open together. */
   async get(key: string): Promise<MetaEntry | undefined> {
-    return entriesOf(await this.#call('get', key))[0];
+    if (this.#reads === undefined || this.#reads.keys.length === MAX_KEYS) {
+      const keys: string[] = [];
+      this.#reads = { keys, rows: Promise.resolve(keys).then((all) => this.#read(all)) };
+    }
+    const { keys, rows } = this.#reads;
+    keys.push(key);
+    return (await rows).get(key);
   }
 
   async list({ prefix, after, limit }: Parameters<Meta['list']>[0]): ReturnType<Meta['list']> {
@@ -118,6 +129,11 @@ export class RaftClient implements Meta {
     this.#calls.clear();
     this.#outbox.flush();
     this.#port.close();
+  }
+
+  async #read(keys: readonly string[]): Promise<Map<string, MetaEntry>> {
+    if (this.#reads?.keys === keys) this.#reads = undefined;
+    return new Map(entriesOf(await this.#call('get', [...new Set(keys)])).map((entry) => [entry.key, entry]));
   }
 
   async #send(sent: readonly SentMutation[]): Promise<MetaCommitResult[]> {

@@ -235,8 +235,16 @@ export class Member {
   }
 
   async get(key: string): Promise<MetaEntry | undefined> {
+    return (await this.getMany([key]))[0];
+  }
+
+  /** The rows that exist. */
+  async getMany(keys: readonly string[]): Promise<MetaEntry[]> {
     await this.#waitUntilCaughtUp();
-    return this.#replica.get(key).catch((error: unknown) => this.#readFailed(error));
+    const found = await Promise.all(keys.map((key) => this.#replica.get(key))).catch((error) =>
+      this.#readFailed(error),
+    );
+    return found.filter((entry) => entry !== undefined);
   }
 
   async list(options: Parameters<Meta['list']>[0]): ReturnType<Meta['list']> {

@@ -6,6 +6,7 @@ import {
   type ErrorJson,
   type Logger,
   type MetaCommitResult,
+  type MetaEntry,
   packError,
   RobustError,
   type SerializedError,
@@ -26,8 +27,8 @@ export interface Calls {
     numbers: readonly number[],
     mutations: Uint8Array,
   ): Promise<readonly (MetaCommitResult | { readonly error: SerializedError })[]>;
-  /** Returns the row encoded as the only event of one commit, or no commit if the row does not exist. */
-  get(key: string): Promise<Uint8Array>;
+  /** Returns each row that exists, encoded as the only event of a commit. */
+  get(keys: readonly string[]): Promise<Uint8Array>;
   list(options: { prefix: string; after?: string; limit?: number }): Promise<{
     readonly entries: Uint8Array;
     readonly revision: number;
@@ -149,19 +150,13 @@ export class MemberService {
         return results.map((result) => ('ok' in result ? result : { error: packFailure(result) }));
       }
       case 'get': {
-        const found = await member.get(args[0] as string);
-        return encodeCommits(
-          found === undefined ? [] : [{ revision: found.revision, events: [{ type: 'put', ...found }] }],
-        );
+        const [keys] = args as Parameters<Calls['get']>;
+        return encodeEntries(await member.getMany(keys));
       }
       case 'list': {
         const [options] = args as Parameters<Calls['list']>;
         const { entries, revision, more } = await member.list(options);
-        const commits = entries.map((entry) => ({
-          revision: entry.revision,
-          events: [{ type: 'put' as const, ...entry }],
-        }));
-        return { entries: encodeCommits(commits), revision, more };
+        return { entries: encodeEntries(entries), revision, more };
       }
       case 'status':
         return member.status();
@@ -169,4 +164,8 @@ export class MemberService {
         return member.transfer(args[0] as number | undefined);
     }
   }
+}
+
+function encodeEntries(entries: readonly MetaEntry[]): Uint8Array {
+  return encodeCommits(entries.map((entry) => ({ revision: entry.revision, events: [{ type: 'put', ...entry }] })));
 }
