@@ -2,7 +2,7 @@
  * The real implementations of the interfaces in world.ts. Apart from tests and `fs/`, only this file reads the system's
  * clocks and randomness.
  */
-import { randomBytes, randomUUID } from 'node:crypto';
+import { randomInt, randomUUID } from 'node:crypto';
 // the global of this name is a getter, which costs as much as the reading
 import { performance } from 'node:perf_hooks';
 import type { Clock, Counter, Histogram, Logger, Metrics, Random, Timer } from './world.ts';
@@ -30,7 +30,7 @@ function longTimer(delayMs: number, run: () => void): Timer {
 }
 
 export const systemRandom: Random = {
-  next: () => randomBytes(4).readUInt32LE() / 2 ** 32,
+  next: () => randomInt(2 ** 32) / 2 ** 32,
   uuid: () => randomUUID(),
 };
 

@@ -1,4 +1,4 @@
-import { join } from 'node:path';
+import { join, sep } from 'node:path';
 import type { SegmentId } from '@robustmq/core';
 
 export type FileKind = 'log' | 'index' | 'head' | 'footer' | 'snapshot';
@@ -13,12 +13,12 @@ export class SegmentPaths {
   }
 
   of(id: SegmentId, kind: FileKind): string {
-    return join(this.dir, `${id}.${kind}`);
+    return `${this.dir}${sep}${id}.${kind}`;
   }
 
   /** The path used while a file is being written. Leftover files with such a path are removed when the store opens. */
   temporary(id: SegmentId, kind: FileKind): string {
-    return join(this.dir, `${id}.${kind}.tmp`);
+    return `${this.of(id, kind)}.tmp`;
   }
 }
 
