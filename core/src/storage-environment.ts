@@ -1,3 +1,4 @@
+import { combiningMeta } from './meta/combining-meta.ts';
 import { AppendFences } from './shard/append-fences.ts';
 import { AppendGuards } from './shard/append-guards.ts';
 import { ColdReads } from './shard/cold-reads.ts';
@@ -44,5 +45,6 @@ export function shardEnvironment(
     neighbors: new Map(),
     appending,
     turns: new DispatchTurns(options.clock),
+    chainMeta: combiningMeta(options.meta, options.random),
   };
 }

@@ -4,6 +4,7 @@ import { lostWithNodeError, nodeDown } from '../cluster/errors.ts';
 import { disposableDiskError } from '../cluster/local-topics.ts';
 import type { SegmentReader } from '../engine.ts';
 import { StorageError } from '../errors.ts';
+import type { Meta } from '../meta/port.ts';
 import type { SnapshotPause } from '../snapshot/pause.ts';
 import type { EngineInstance, StorageOptions, StorageTuning } from '../storage-options.ts';
 import type { Holds } from '../topics/hold.ts';
@@ -34,6 +35,8 @@ export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'polic
   /** The shards that may have unsettled appends. */
   readonly appending: Set<AppendingLog & { timeOutOverdue(): void }>;
   readonly turns: DispatchTurns;
+  /** Meta for the shards' chains, whose commits are combined. */
+  readonly chainMeta: Meta;
   /** `undefined` for a single node, which owns everything. */
   readonly cluster: Cluster | undefined;
   /** Called when a shard of a topic with `archive.within` may have new records to archive. */

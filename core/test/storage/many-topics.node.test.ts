@@ -26,6 +26,16 @@ function rowsListed(meta: MemoryMeta): () => number {
 
 const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
+it('a thousand shards that get their first record together share their commits', async () => {
+  node = await openNode({ defaults: { shards: 1000 } });
+  const shards = node.storage.shards(await node.storage.createTopic('wide'));
+  const commit = vi.spyOn(node.meta, 'commit');
+  await Promise.all(shards.map((shard) => shard.append([batch(['x'])])));
+  await Promise.all(shards.map((shard) => shard.log.open.recorded));
+  expect((await node.meta.list({ prefix: 'chain/' })).entries).toHaveLength(1000);
+  expect(commit.mock.calls.length).toBeLessThan(100);
+});
+
 describe('With many topics', () => {
   it("a deletion reads only its own topic's rows, not those of earlier deletions", async () => {
     const meta = new MemoryMeta();

@@ -7,7 +7,7 @@ import {
   type StorageEngine,
   StorageError,
 } from '@robustmq/core';
-import { registerPools, type WalEndContext } from '@robustmq/core/internal';
+import { combiningMeta, registerPools, type WalEndContext } from '@robustmq/core/internal';
 import { openSegmentStore } from '@robustmq/engine-segment-store';
 import { Census } from './census.ts';
 import { CreationQueue } from './creation-queue.ts';
@@ -102,7 +102,7 @@ export async function openOn(
 ): Promise<StorageEngine> {
   const { instance, node, nodes, clock, random, logger, metrics } = ctx;
   const settings = { ...DEFAULT_SETTINGS, ...ctx.config };
-  const meta = new RetryingMeta(ctx.meta, clock);
+  const meta = new RetryingMeta(combiningMeta(ctx.meta, random), clock);
   const rows = new SegmentRows(meta, random, ctx.meta);
   const members = new Members({
     instance,
