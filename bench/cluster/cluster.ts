@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- cluster [--seconds 10 --rounds 3 --warm-up 540 --in-flight 5 --dir /tmp --systems
- * journal,local-file,kafka-default,kafka --only 16k,steady,1k,256k,wide,kcat --save FILE --profile]`: the same Kafka
+ * journal,local-file,kafka-default,kafka --only 16k,steady,1k,256k,wide,java,kcat --save FILE --profile]`: the same Kafka
  * producers write 1 KB records to a three-node cluster on the journal, to three standalone nodes on local-file, and to
  * three Apache Kafka brokers, which sync each batch in `kafka`. `--beside OTHER/bin/robust-server` compares the journal
  * with that of another commit. The method is that of support/comparison.ts.
@@ -12,6 +12,8 @@ import { parseArgs } from 'node:util';
 import { install } from '../../tools/install/install.ts';
 import { saveResult } from '../figures/results.ts';
 import { usageOf } from '../peers/brokers.ts';
+import { javaProducer } from '../peers/kafka-load.ts';
+import type { Load } from '../peers/row.ts';
 import { compareSides, type Figures, METHOD_FLAGS, type Method, methodOf, reportOf } from '../support/comparison.ts';
 import { machineFacts } from '../support/machine.ts';
 import { processSide } from '../support/process-side.ts';
@@ -58,12 +60,26 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   '1k': { what: 'one record per request', partitionsEach: 1, run: batchesOf(1) },
   '256k': { what: 'batches of 256 KB', partitionsEach: 1, run: batchesOf(256) },
   wide: { what: 'requests with a record for each of 32 partitions', partitionsEach: 32, run: batchesOf(1) },
+  java: {
+    what: 'Java producer, defaults, 1,002 partitions',
+    partitionsEach: 334,
+    async run([{ port, topic }], seconds) {
+      const key = `${port}/${topic}`;
+      const load = javaProducers.get(key) ?? stack.adopt(javaProducer(port, topic, []), (one) => one.close());
+      javaProducers.set(key, load);
+      const outcome = await load.run(seconds);
+      return { bytes: outcome.amount, figures: { 'MB/s': outcome.amount / 1e6 / outcome.seconds } };
+    },
+  },
   kcat: {
     what: 'kcat, batches of 1 MB',
     partitionsEach: 1,
     run: onAllBrokers((leader, shouldContinue) => floodByKcat(leader, recordsFile, shouldContinue)),
   },
 };
+
+/** Each lives through all turns, so that its code stays compiled. */
+const javaProducers = new Map<string, Load>();
 
 if (flags.profile) allowProfiles();
 const works = selectByName(WORKLOADS, flags.only);
@@ -72,7 +88,7 @@ const starts = selectByName(
   flags.systems,
 );
 if (works.some(([name]) => name === 'kcat')) install('commands kcat');
-if (starts.some(([name]) => name.startsWith('kafka'))) install('kafka');
+if ([...starts, ...works].some(([name]) => /^(kafka|java)/.test(name))) install('kafka');
 await using stack = new AsyncDisposableStack();
 const { path: folder } = stack.use(await mkdtempDisposable(join(flags.dir, 'robust-bench-')));
 // where Apache Kafka keeps its data

@@ -5,15 +5,21 @@
  * topic, and one across the wide topic. A pause is the longest time until one of their records was acknowledged.
  * Apache Kafka has three replicas and `min.insync.replicas=2`, and does not sync appends, which is its default.
  * Each record must be at the offset in its acknowledgement. A failed run keeps the data and logs of RobustMQ's nodes.
+ *
+ * With `--faults none,kill,slow`, RobustMQ's restarts have these faults in turn: kill -9 during the handover, and a slow
+ * disk under another node. `slow` needs root, loop devices and xfs_io.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { SeededRandom } from '@robustmq/core/testing';
+import { Disks } from '../../test/chaos/disks.ts';
 import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
 import { Fields } from '../../test/support/kafka-fields.ts';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
+import { seed } from '../../test/support/seeds.ts';
 import { startApacheKafkaCluster } from '../../test/support/servers/apache-kafka.ts';
 import { eventually } from '../../test/support/wait.ts';
 import { install } from '../../tools/install/install.ts';
@@ -32,6 +38,7 @@ const { values: flags } = parseArgs({
     settle: { type: 'string', default: '10' },
     dir: { type: 'string', default: tmpdir() },
     bin: { type: 'string' },
+    faults: { type: 'string', default: 'none' },
   },
 });
 
@@ -44,6 +51,9 @@ const LOAD_INTERVAL_MS = 20;
 /** A prime, so that the light load visits the shards in a scattered order. */
 const STRIDE = 7919;
 const START_TIMEOUT_MS = 600_000;
+/** A kill comes up to this long after SIGTERM, for each thousand shards. The handover takes longer. */
+const KILL_WITHIN_MS = 500;
+const SLOW_WRITE_MS = 100;
 
 interface Broker {
   readonly port: number;
@@ -52,12 +62,40 @@ interface Broker {
   stop(): Promise<boolean>;
   /** Resolves when the next broker may be stopped. */
   start(): Promise<void>;
+  kill?(): Promise<unknown>;
+  whileSlow?(meanwhile: () => Promise<unknown>): Promise<void>;
   chainOf?(topic: string, shard: number): Promise<string>;
 }
 
+/** Stops a broker, with a fault of it or of the next. @returns how it stopped */
+type Stop = (broker: Broker, next: Broker) => Promise<string>;
+
+const cleanStop = async (broker: Broker): Promise<string> => ((await broker.stop()) ? 'stop' : 'FAILED stop');
+const random = new SeededRandom(seed);
+const FAULTS = selectByName<Stop>(
+  {
+    none: cleanStop,
+    async kill(broker) {
+      const killed = sleep((random.next() * KILL_WITHIN_MS * SHARDS) / 1000).then(broker.kill);
+      const [isClean] = await Promise.all([broker.stop(), killed]);
+      return isClean ? 'stop before the kill' : 'killed after';
+    },
+    async slow(broker, next) {
+      const stopped = cleanStop(broker);
+      await next.whileSlow?.(() => stopped);
+      return `${next.whileSlow ? 'beside a slow disk, ' : ''}${await stopped}`;
+    },
+  },
+  flags.faults,
+);
+
 const SYSTEMS: Readonly<Record<string, (folder: string, stack: AsyncDisposableStack) => Promise<Broker[]>>> = {
   async journal(folder, stack) {
-    const nodes = new ClusterNodes({ folder, sets: [], bin: flags.bin, startMs: START_TIMEOUT_MS });
+    const disks = FAULTS.some(([name]) => name === 'slow') ? new Disks() : undefined;
+    // the images stay in the folder
+    stack.defer(() => disks?.unmountAll());
+    const prepare = (disk: string) => disks?.make(disk);
+    const nodes = new ClusterNodes({ folder, sets: [], bin: flags.bin, startMs: START_TIMEOUT_MS, prepare });
     stack.defer(() => nodes.close());
     await nodes.begin();
     return nodes.ids.map((id) => ({
@@ -65,6 +103,8 @@ const SYSTEMS: Readonly<Record<string, (folder: string, stack: AsyncDisposableSt
       pid: () => nodes.node(id).pid,
       stop: async () => (await nodes.node(id).stop()) === 0,
       start: () => nodes.start(id).then(() => nodes.allUp()),
+      kill: () => nodes.node(id).kill(),
+      whileSlow: async (meanwhile) => disks?.whileSlow(nodes.diskOf(id), SLOW_WRITE_MS, meanwhile),
       chainOf: (topic, shard) => nodes.admin(id, 'GET', `topics/${topic}/layout?skip=${shard}&limit=1`),
     }));
   },
@@ -117,7 +157,7 @@ async function measure(brokers: readonly Broker[]): Promise<void> {
   await small.flush();
   await writeToAll('the first record for each shard');
   await writeToAll('one more record for each shard');
-  await restartInTurn(brokers.slice(0, Number(flags.restarts)), small, wide);
+  await restartInTurn(brokers, small, wide);
   await writeToAll('one more record for each shard, after the restarts');
   await small.flush();
   const chainOf = brokers[0]?.chainOf ?? (async () => 'unknown');
@@ -153,12 +193,16 @@ async function restartInTurn(brokers: readonly Broker[], small: WideProducer, wi
     return `longest pause ${seconds(await small.flush())} (small topic), ${seconds(await wide.flush())} (wide topic)`;
   };
   console.log(`  without a restart: ${await pauses()}`);
-  for (const [at, broker] of brokers.entries()) {
+  for (let restart = 0; restart < Number(flags.restarts); restart++) {
+    const at = restart % NODES;
+    const broker = brokers[at];
+    // each round shifts the faults, so that every node meets each
+    const [, stopWithFault] = FAULTS[(restart + Math.floor(restart / NODES)) % FAULTS.length];
     const began = performance.now();
-    const isClean = await broker.stop();
+    const how = await stopWithFault(broker, brokers[(at + 1) % NODES]);
     const stopped = performance.now();
     await broker.start();
-    const stop = `${isClean ? 'stop' : 'FAILED stop'} ${seconds(stopped - began)}`;
+    const stop = `${how} ${seconds(stopped - began)}`;
     console.log(`  node ${at + 1}: ${stop}, start ${seconds(performance.now() - stopped)}, ${await pauses()}`);
   }
 }

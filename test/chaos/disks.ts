@@ -43,6 +43,11 @@ export class Disks {
     await rm(`${disk}.img`);
   }
 
+  async unmountAll(): Promise<void> {
+    for (const disk of this.#mounted) await run('umount', [disk]);
+    this.#mounted.clear();
+  }
+
   async discardAll(): Promise<void> {
     for (const disk of this.#mounted) await this.discard(disk);
   }
