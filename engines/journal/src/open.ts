@@ -37,7 +37,8 @@ export async function openJournal(
       durableEnd = read;
     },
   };
-  const store = await openSegmentStore(tracked, { name: 'journal', onGroup: () => {} }).catch((cause: unknown) => {
+  const storeOptions = { name: 'journal', hasUniqueNames: true, onGroup: () => {} };
+  const store = await openSegmentStore(tracked, storeOptions).catch((cause: unknown) => {
     if (ctx.nodes === undefined || !isStorageError(cause, 'CORRUPT')) throw cause;
     // Replace the store's hint: it assumes that there is no other replica, and following it would lose records.
     throw new StorageError('CORRUPT', cause.message, {

@@ -118,8 +118,8 @@ export async function applyLeftovers(
   }
 }
 
-/** Removes files left by an unfinished ingest or file replacement. */
-export async function removeTemporaryFiles(
+/** Notes which segments have files, and removes those left by an unfinished ingest or file replacement. */
+export async function surveySegmentFiles(
   ctx: EngineContext<unknown>,
   paths: SegmentPaths,
   table: SegmentTable,
@@ -128,7 +128,8 @@ export async function removeTemporaryFiles(
   const found = new Set(names);
   for (const name of names) {
     const file = parseSegmentFile(name);
-    if (file === undefined || !file.temporary) continue;
+    if (file !== undefined) table.usedNames.add(file.id);
+    if (file?.temporary !== true) continue;
     // an ingest renames its footer last: without it, the files renamed earlier belong to a segment that never existed
     if (file.kind === 'footer' && !found.has(`${file.id}.footer`) && table.get(file.id) === undefined)
       for (const kind of ['log', 'index'] as const) await removeFile(ctx.fs, paths.of(file.id, kind));

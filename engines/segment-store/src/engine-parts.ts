@@ -27,6 +27,8 @@ export interface EngineParts {
   readonly files: WalFiles;
   /** @internal The directory has never been opened before. */
   readonly isNew: boolean;
+  /** @internal See `StoreOptions`. */
+  readonly hasUniqueNames: boolean;
   readonly direct?: DirectWrites;
   readonly checkpointer: Checkpointer;
   readonly logReads: LogReads;

@@ -7,7 +7,7 @@ import {
   checkWalComplete,
   incompleteWalError,
   readCheckpoint,
-  removeTemporaryFiles,
+  surveySegmentFiles,
 } from './crash-recovery.ts';
 import { DirectFormat } from './direct-format.ts';
 import { DirectWrites } from './direct-writes.ts';
@@ -41,6 +41,8 @@ const GROUP_OVERHEAD_BYTES = 2 * SECTOR_BYTES;
 export interface StoreOptions {
   /** The engine's name, for log messages. */
   readonly name: string;
+  /** @internal New segments have random names, which need not be looked up on the disk. */
+  readonly hasUniqueNames?: boolean;
   /** Called after each group commit of the write-ahead log. */
   onGroup(): void;
 }
@@ -67,7 +69,7 @@ export async function openSegmentStore(
 
 async function openLocked(
   ctx: EngineContext<unknown> & WalEndContext,
-  { name, onGroup }: StoreOptions,
+  { name, hasUniqueNames = false, onGroup }: StoreOptions,
   settings: SegmentStoreSettings,
   dir: string,
   lock: { release(): Promise<void> },
@@ -218,6 +220,7 @@ async function openLocked(
     wal,
     files,
     isNew: known === undefined,
+    hasUniqueNames,
     direct,
     checkpointer,
     logReads,
@@ -231,7 +234,7 @@ async function openLocked(
   });
   try {
     await applyLeftovers(ctx, paths, table, cache, settings, rebuild.leftovers);
-    await removeTemporaryFiles(ctx, paths, table);
+    await surveySegmentFiles(ctx, paths, table);
     // from here on this generation may write
     await checkpointer.begin(found.place);
     await space.check();

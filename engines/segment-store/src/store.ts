@@ -22,7 +22,7 @@ import { ingestSegment } from './ingest.ts';
 import { openStored, sealedLog } from './sealed-segments.ts';
 import type { Descriptor } from './segment/descriptor.ts';
 import { fencedError, OpenSegment } from './segment/open-segment.ts';
-import { FILE_KINDS, parseSegmentFile } from './segment/segment-files.ts';
+import { FILE_KINDS, type FileKind, parseSegmentFile } from './segment/segment-files.ts';
 import { SegmentLog } from './segment/segment-log.ts';
 import { SealedReader } from './segment/segment-reader.ts';
 import { StoreWriter, sealInLog, type WriterServices } from './segment/segment-writer.ts';
@@ -71,7 +71,7 @@ export class SegmentStoreEngine implements SegmentStore {
       services: this.#services,
       locks: this.#locks,
       sealed: (id) => this.openReader(id),
-      hasFiles: (id) => this.#hasFiles(id),
+      hasFiles: (id) => this.#isTaken(id),
     });
   }
 
@@ -189,12 +189,8 @@ export class SegmentStoreEngine implements SegmentStore {
   }
 
   async #create(id: SegmentId, options: CreateOptions): Promise<SegmentWriter> {
-    const { ctx, table, paths, cache, settings, wal, space } = this.#parts;
-    if (
-      table.get(id) !== undefined ||
-      (await exists(ctx.fs, paths.of(id, 'footer'))) ||
-      (await exists(ctx.fs, paths.of(id, 'log')))
-    )
+    const { table, paths, cache, settings, wal, space } = this.#parts;
+    if (table.get(id) !== undefined || (await this.#isTaken(id, ['footer', 'log'])))
       throw this.#error('SEGMENT_EXISTS', 'A segment with this name already exists', id);
     const { base, epoch, mayUseReserve = false } = options;
     if (!space.admit(options.state.length, mayUseReserve)) throw this.#error('DISK_FULL', 'The disk is full', id);
@@ -251,11 +247,12 @@ export class SegmentStoreEngine implements SegmentStore {
     if (footer?.ingested && (await bodyOf(ctx.fs, paths, id)).uid === options.uid)
       return { bytes: footer.bytes, crc: footer.digest };
     if (open?.ingested && open.uid === options.uid) return { bytes: open.log.bytes, crc: open.digest };
-    if (open !== undefined || footer !== undefined || (await exists(ctx.fs, paths.of(id, 'log'))))
+    if (open !== undefined || footer !== undefined || (await this.#isTaken(id, ['log'])))
       throw this.#error('SEGMENT_EXISTS', 'A different segment with this name already exists', id);
     const { mayUseReserve = false } = options;
     // only batches are admitted, so a copy that has just the producer state may use the whole reserve, like a seal
     if (space.full && !mayUseReserve) throw this.#error('DISK_FULL', 'The disk is full', id);
+    table.usedNames.add(id);
     const release = this.#locks.hide(id);
     try {
       cache.forget(paths.of(id, 'log'));
@@ -339,10 +336,15 @@ export class SegmentStoreEngine implements SegmentStore {
     return this.#error('SEGMENT_UNKNOWN', 'The segment has never existed in this store', id);
   }
 
-  async #hasFiles(id: SegmentId): Promise<boolean> {
+  /** Like {@link #hasFiles}, but if names are unique, it may overlook files that were put here while the store is open. */
+  #isTaken(id: SegmentId, kinds?: readonly FileKind[]): Promise<boolean> {
+    const { hasUniqueNames, table } = this.#parts;
+    return hasUniqueNames && !table.usedNames.mayHave(id) ? Promise.resolve(false) : this.#hasFiles(id, kinds);
+  }
+
+  async #hasFiles(id: SegmentId, kinds: readonly FileKind[] = ['footer', 'log', 'head', 'index']): Promise<boolean> {
     const { ctx, paths } = this.#parts;
-    for (const kind of ['footer', 'log', 'head', 'index'] as const)
-      if (await exists(ctx.fs, paths.of(id, kind))) return true;
+    for (const kind of kinds) if (await exists(ctx.fs, paths.of(id, kind))) return true;
     return false;
   }
 

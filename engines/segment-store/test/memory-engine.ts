@@ -45,6 +45,7 @@ export async function openInMemory(
     readonly locks?: { held: number };
     readonly logged?: string[];
     readonly seed?: number;
+    readonly hasUniqueNames?: boolean;
     readonly context?: Partial<Pick<EngineContext, 'fs' | 'metrics' | 'allNodesSupport'>>;
   } = {},
 ): Promise<InMemoryEngine> {
@@ -72,6 +73,10 @@ export async function openInMemory(
     usage: () => {},
     ...options.context,
   };
-  const engine = await openSegmentStore(ctx, { name: 'store', onGroup: () => void groups.written++ });
+  const engine = await openSegmentStore(ctx, {
+    name: 'store',
+    hasUniqueNames: options.hasUniqueNames,
+    onGroup: () => void groups.written++,
+  });
   return { engine, health, locks, logged, groups };
 }

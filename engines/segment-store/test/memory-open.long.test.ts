@@ -861,3 +861,19 @@ describe('the health of the directory', () => {
     await engine.close();
   });
 });
+
+test('with unique names, a new one is not looked up on the disk, and one from before a restart is still taken', async () => {
+  const disk = new MemoryDisk();
+  const first = await openInMemory(disk);
+  await (await writeSegment(first.engine, 'old', 1)).seal();
+  await first.engine.close();
+  const { engine } = await openInMemory(disk, { hasUniqueNames: true });
+  const calls = [];
+  disk.unreadable = (call) => void calls.push(call);
+  expect(await engine.copies.has('new')).toBe(false);
+  await create(engine, 'new');
+  expect(calls.filter((call) => call.includes('/new.'))).toEqual([]);
+  await expect(create(engine, 'old')).rejects.toMatchObject({ code: 'SEGMENT_EXISTS' });
+  expect(calls.filter((call) => call.includes('/old.'))).not.toEqual([]);
+  await engine.close();
+});
