@@ -135,8 +135,10 @@ export class Healer {
     const { members, replica, rows, logger, wanted } = this.#options;
     const { copy, end, term } = row;
     for (let current = await rows.get(id); current?.row.copy === copy; current = await rows.get(id)) {
-      // remove disks that are permanently gone
-      const others = (await members.refresh()).filter(({ node }) => node !== members.self.node);
+      // remove disks that are permanently gone, which only a fresh list can prove
+      const { known } = members;
+      const isAllKnown = current.row.replicas.every((disk) => isAmong(disk, known));
+      const others = (isAllKnown ? known : await members.refresh()).filter(({ node }) => node !== members.self.node);
       const replicas = [...current.row.replicas.filter((disk) => isAmong(disk, others)), members.self];
       if (
         (await rows.put(id, { ...current.row, replicas, wanted: wanted(id, current.row) }, current.revision)) ===
