@@ -54,6 +54,8 @@ const START_TIMEOUT_MS = 600_000;
 /** A kill comes up to this long after SIGTERM, for each thousand shards. The handover takes longer. */
 const KILL_WITHIN_MS = 500;
 const SLOW_WRITE_MS = 100;
+/** The image is sparse. Its size decides how many files fit. */
+const DISK_SIZE = '16G';
 
 interface Broker {
   readonly port: number;
@@ -94,7 +96,7 @@ const SYSTEMS: Readonly<Record<string, (folder: string, stack: AsyncDisposableSt
     const disks = FAULTS.some(([name]) => name === 'slow') ? new Disks() : undefined;
     // the images stay in the folder
     stack.defer(() => disks?.unmountAll());
-    const prepare = (disk: string) => disks?.make(disk);
+    const prepare = (disk: string) => disks?.make(disk, DISK_SIZE);
     const nodes = new ClusterNodes({ folder, sets: [], bin: flags.bin, startMs: START_TIMEOUT_MS, prepare });
     stack.defer(() => nodes.close());
     await nodes.begin();
@@ -157,8 +159,10 @@ async function measure(brokers: readonly Broker[]): Promise<void> {
   await small.flush();
   await writeToAll('the first record for each shard');
   await writeToAll('one more record for each shard');
-  await restartInTurn(brokers, small, wide);
-  await writeToAll('one more record for each shard, after the restarts');
+  for (let done = 0; done < Number(flags.restarts); done += NODES) {
+    await restartInTurn(brokers.slice(0, Number(flags.restarts) - done), { brokers, round: done / NODES, small, wide });
+    await writeToAll('one more record for each shard, after the restarts');
+  }
   await small.flush();
   const chainOf = brokers[0]?.chainOf ?? (async () => 'unknown');
   console.log(
@@ -182,7 +186,15 @@ async function createWideTopic(port: number): Promise<void> {
   }
 }
 
-async function restartInTurn(brokers: readonly Broker[], small: WideProducer, wide: WideProducer): Promise<void> {
+async function restartInTurn(
+  restarted: readonly Broker[],
+  {
+    brokers,
+    round,
+    small,
+    wide,
+  }: { brokers: readonly Broker[]; round: number; small: WideProducer; wide: WideProducer },
+): Promise<void> {
   let sent = 0;
   using _load = setInterval(() => {
     small.send(++sent % SMALL_SHARDS);
@@ -192,12 +204,10 @@ async function restartInTurn(brokers: readonly Broker[], small: WideProducer, wi
     await sleep(1000 * Number(flags.settle));
     return `longest pause ${seconds(await small.flush())} (small topic), ${seconds(await wide.flush())} (wide topic)`;
   };
-  console.log(`  without a restart: ${await pauses()}`);
-  for (let restart = 0; restart < Number(flags.restarts); restart++) {
-    const at = restart % NODES;
-    const broker = brokers[at];
+  if (round === 0) console.log(`  without a restart: ${await pauses()}`);
+  for (const [at, broker] of restarted.entries()) {
     // each round shifts the faults, so that every node meets each
-    const [, stopWithFault] = FAULTS[(restart + Math.floor(restart / NODES)) % FAULTS.length];
+    const [, stopWithFault] = FAULTS[(at + round) % FAULTS.length];
     const began = performance.now();
     const how = await stopWithFault(broker, brokers[(at + 1) % NODES]);
     const stopped = performance.now();

@@ -30,9 +30,9 @@ export class Disks {
     }
   }
 
-  async make(disk: string): Promise<void> {
+  async make(disk: string, size = '2G'): Promise<void> {
     await mkdir(disk);
-    await run('mkfs.ext4', ['-q', '-m', '0', '-E', 'lazy_journal_init=1', `${disk}.img`, '2G']);
+    await run('mkfs.ext4', ['-q', '-m', '0', '-E', 'lazy_journal_init=1', `${disk}.img`, size]);
     await mount(disk);
     this.#mounted.add(disk);
   }
