@@ -123,12 +123,16 @@ export async function surveySegmentFiles(
   ctx: EngineContext<unknown>,
   paths: SegmentPaths,
   table: SegmentTable,
+  holdsCopies: boolean,
 ): Promise<void> {
   const names = await ctx.fs.readdir(paths.dir);
   const found = new Set(names);
   for (const name of names) {
     const file = parseSegmentFile(name);
     if (file !== undefined) table.usedNames.add(file.id);
+    // where names are used again, a power cut could leave a new footer beside the log of an earlier segment
+    const replayed = holdsCopies && file?.kind === 'footer' && !file.temporary ? table.get(file.id) : undefined;
+    if (replayed?.sealed === true && !replayed.hasFooter) replayed.mayBeFinished = true;
     if (file?.temporary !== true) continue;
     // an ingest renames its footer last: without it, the files renamed earlier belong to a segment that never existed
     if (file.kind === 'footer' && !found.has(`${file.id}.footer`) && table.get(file.id) === undefined)

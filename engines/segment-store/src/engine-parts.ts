@@ -28,7 +28,7 @@ export interface EngineParts {
   /** @internal The directory has never been opened before. */
   readonly isNew: boolean;
   /** @internal See `StoreOptions`. */
-  readonly hasUniqueNames: boolean;
+  readonly holdsCopies: boolean;
   readonly direct?: DirectWrites;
   readonly checkpointer: Checkpointer;
   readonly logReads: LogReads;

@@ -41,8 +41,8 @@ const GROUP_OVERHEAD_BYTES = 2 * SECTOR_BYTES;
 export interface StoreOptions {
   /** The engine's name, for log messages. */
   readonly name: string;
-  /** @internal New segments have random names, which need not be looked up on the disk. */
-  readonly hasUniqueNames?: boolean;
+  /** @internal Its segments are replicas. Their names are random, and never used again for other records. */
+  readonly holdsCopies?: boolean;
   /** Called after each group commit of the write-ahead log. */
   onGroup(): void;
 }
@@ -69,7 +69,7 @@ export async function openSegmentStore(
 
 async function openLocked(
   ctx: EngineContext<unknown> & WalEndContext,
-  { name, hasUniqueNames = false, onGroup }: StoreOptions,
+  { name, holdsCopies = false, onGroup }: StoreOptions,
   settings: SegmentStoreSettings,
   dir: string,
   lock: { release(): Promise<void> },
@@ -220,7 +220,7 @@ async function openLocked(
     wal,
     files,
     isNew: known === undefined,
-    hasUniqueNames,
+    holdsCopies,
     direct,
     checkpointer,
     logReads,
@@ -234,7 +234,7 @@ async function openLocked(
   });
   try {
     await applyLeftovers(ctx, paths, table, cache, settings, rebuild.leftovers);
-    await surveySegmentFiles(ctx, paths, table);
+    await surveySegmentFiles(ctx, paths, table, holdsCopies);
     // from here on this generation may write
     await checkpointer.begin(found.place);
     await space.check();
@@ -247,6 +247,11 @@ async function openLocked(
   ctx.trackWalEnd?.(() => wal.durable.position);
   // data still in the WAL is copied to segment files from there, one segment at a time
   if (survey.replay.length > 0) checkpointer.runSoon();
+  // a rolling restart would otherwise stop the next node while this one cannot store anything
+  if (holdsCopies && !files.hasGranted) {
+    logger.warn({ dir, segments: table.dirtyCount }, 'the write-ahead log is full: syncing segment files first');
+    await checkpointer.run();
+  }
   const facts = { appends: rebuild.appends, damagedBytes: rebuild.damagedBytes, torn, open: table.size };
   const message = `${name} is open`;
   if (rebuild.damagedBytes > 0 || table.suspect) logger.error({ dir, ...facts }, `${message}, with damage`);

@@ -1,6 +1,6 @@
 import { type FileSystem, StorageError } from '@robustmq/core';
 import { INLINE_STATE_BYTES } from './checkpoint-rows.ts';
-import { removeFile, replaceFile } from './durable-file.ts';
+import { readFile, removeFile, replaceFile, sizeOf } from './durable-file.ts';
 import type { FileCache } from './file-cache.ts';
 import { splitBatches } from './segment/batch-fields.ts';
 import { Extents } from './segment/extents.ts';
@@ -51,6 +51,14 @@ export class SegmentSync {
     const end = log.end;
     const bytes = log.bytes;
     const { count, lastPosition, maxTimestamp } = log.index;
+    const synced = { end, bytes, indexCount: count, lastIndexed: lastPosition, maxTimestamp };
+    if (segment.mayBeFinished && (await this.#isFinished(segment))) {
+      log.tail.dropInLog();
+      log.indexSaved = count;
+      segment.synced = synced;
+      this.#footers.push(segment);
+      return;
+    }
     if (segment.corrupt === undefined) {
       await writeBack.drain(segment);
       if (!segment.mustRewrite && bytes > segment.synced.bytes)
@@ -58,7 +66,7 @@ export class SegmentSync {
       // checked afterwards: the sync of a descriptor that the cache was closing may have failed meanwhile
       if (segment.mustRewrite) await this.rewrite(segment);
       await this.#saveIndex(segment, count, sealed);
-      segment.synced = { end, bytes, indexCount: count, lastIndexed: lastPosition, maxTimestamp };
+      segment.synced = synced;
     } else if (log.tail.isInLog) {
       // best effort: the remaining data may be useful to an operator, but must not hold up the WAL
       await writeBack.drain(segment).catch(() => log.tail.dropInLog());
@@ -80,6 +88,31 @@ export class SegmentSync {
       segment.hasSnapshotFile = true;
       if (segment.snapshot === snapshot) segment.snapshot = undefined;
     }
+  }
+
+  /**
+   * Whether an earlier process has synced all of the segment's files, and the footer last. Otherwise a node that
+   * restarts more often than a round takes would never finish one.
+   */
+  async #isFinished(segment: OpenSegment): Promise<boolean> {
+    const { fs, paths } = this.#options;
+    const { id, log, state, corrupt } = segment;
+    const footerPath = paths.of(id, 'footer');
+    const [footer, logBytes = 0, indexBytes = 0] = await Promise.all([
+      readFile(fs, footerPath),
+      sizeOf(fs, log.path),
+      sizeOf(fs, paths.of(id, 'index')),
+    ]);
+    const isSame = state !== undefined && footer?.equals(descriptorBytesOf(segment, state)) === true;
+    const { count } = log.index;
+    const isWhole = logBytes >= log.bytes && (count === 0 || indexBytes > count * INDEX_ENTRY_BYTES);
+    // A power cut has kept the footer's name and lost another. The footer must not vouch for the file's replacement.
+    if (isSame && !isWhole) {
+      await removeFile(fs, footerPath);
+      await fs.syncDirectory(paths.dir);
+    }
+    segment.mayBeFinished = false;
+    return isSame && isWhole && corrupt === undefined;
   }
 
   /**

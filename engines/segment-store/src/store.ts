@@ -336,10 +336,10 @@ export class SegmentStoreEngine implements SegmentStore {
     return this.#error('SEGMENT_UNKNOWN', 'The segment has never existed in this store', id);
   }
 
-  /** Like {@link #hasFiles}, but if names are unique, it may overlook files that were put here while the store is open. */
+  /** Like {@link #hasFiles}, but it may overlook copies that were put here while the store is open. */
   #isTaken(id: SegmentId, kinds?: readonly FileKind[]): Promise<boolean> {
-    const { hasUniqueNames, table } = this.#parts;
-    return hasUniqueNames && !table.usedNames.mayHave(id) ? Promise.resolve(false) : this.#hasFiles(id, kinds);
+    const { holdsCopies, table } = this.#parts;
+    return holdsCopies && !table.usedNames.mayHave(id) ? Promise.resolve(false) : this.#hasFiles(id, kinds);
   }
 
   async #hasFiles(id: SegmentId, kinds: readonly FileKind[] = ['footer', 'log', 'head', 'index']): Promise<boolean> {

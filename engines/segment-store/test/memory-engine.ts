@@ -45,7 +45,7 @@ export async function openInMemory(
     readonly locks?: { held: number };
     readonly logged?: string[];
     readonly seed?: number;
-    readonly hasUniqueNames?: boolean;
+    readonly holdsCopies?: boolean;
     readonly context?: Partial<Pick<EngineContext, 'fs' | 'metrics' | 'allNodesSupport'>>;
   } = {},
 ): Promise<InMemoryEngine> {
@@ -75,7 +75,7 @@ export async function openInMemory(
   };
   const engine = await openSegmentStore(ctx, {
     name: 'store',
-    hasUniqueNames: options.hasUniqueNames,
+    holdsCopies: options.holdsCopies,
     onGroup: () => void groups.written++,
   });
   return { engine, health, locks, logged, groups };

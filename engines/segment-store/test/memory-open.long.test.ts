@@ -862,12 +862,12 @@ describe('the health of the directory', () => {
   });
 });
 
-test('with unique names, a new one is not looked up on the disk, and one from before a restart is still taken', async () => {
+test('the name of a new copy is not looked up on the disk, and a name from before a restart is still taken', async () => {
   const disk = new MemoryDisk();
   const first = await openInMemory(disk);
   await (await writeSegment(first.engine, 'old', 1)).seal();
   await first.engine.close();
-  const { engine } = await openInMemory(disk, { hasUniqueNames: true });
+  const { engine } = await openInMemory(disk, { holdsCopies: true });
   const calls = [];
   disk.unreadable = (call) => void calls.push(call);
   expect(await engine.copies.has('new')).toBe(false);
@@ -876,4 +876,80 @@ test('with unique names, a new one is not looked up on the disk, and one from be
   await expect(create(engine, 'old')).rejects.toMatchObject({ code: 'SEGMENT_EXISTS' });
   expect(calls.filter((call) => call.includes('/old.'))).not.toEqual([]);
   await engine.close();
+});
+
+describe('a store of copies whose checkpoint round is interrupted', () => {
+  const IDS = ['a', 'b', 'c', 'd'];
+  const INDEXED_BYTES = 3000;
+  const reopen = (disk, clock = new VirtualClock()) => openInMemory(disk, { holdsCopies: true, clock });
+  const written = (disk) => IDS.filter((id) => disk.calls.some((call) => call.startsWith(`write /r/segments/${id}.`)));
+
+  /** The disk after a kill -9 when the first two segments have their files. */
+  async function interrupted() {
+    const first = new MemoryDisk();
+    const { engine } = await reopen(first);
+    for (const id of IDS) await (await writeSegment(engine, id, 3, INDEXED_BYTES)).seal();
+    const [disk, clock] = [first.copy(), new VirtualClock()];
+    const isReached = new Promise((resolve) => {
+      disk.hold = (call) => (call.includes('/c.') ? new Promise(resolve) : undefined);
+    });
+    await reopen(disk, clock);
+    await clock.advance(5000);
+    await isReached;
+    return disk.copy();
+  }
+
+  async function expectWhole(disk) {
+    expect(checkpointOf(disk).segments).toEqual([]);
+    const { engine } = await reopen(disk.copy());
+    expect(engine.usage().openSegments).toBe(0);
+    for (const id of IDS) expect(await contentOf(engine, id), id).toEqual(bytesOf(3, INDEXED_BYTES));
+  }
+
+  test('continues where it was, instead of writing every file again', async () => {
+    const disk = await interrupted();
+    const { engine } = await reopen(disk);
+    await engine.close();
+    expect(written(disk)).toEqual(['c', 'd']);
+    await expectWhole(disk);
+  });
+
+  test.each(['log', 'index'])('removes a footer whose %s a power cut has taken, and then writes both', async (kind) => {
+    const disk = await interrupted();
+    disk.files.delete(`/r/segments/a.${kind}`);
+    const { engine } = await reopen(disk);
+    await engine.close();
+    expect(written(disk)).toEqual(['a', 'c', 'd']);
+    const beforeWrites = disk.calls.slice(0, disk.calls.indexOf('write /r/segments/a.log'));
+    const removedAt = beforeWrites.indexOf('unlink /r/segments/a.footer');
+    expect(removedAt).toBeGreaterThan(-1);
+    expect(beforeWrites.slice(removedAt)).toContain('syncDirectory /r/segments');
+    await expectWhole(disk);
+  });
+
+  test('keeps a fence that is newer than the footer', async () => {
+    const disk = await interrupted();
+    const { engine } = await reopen(disk);
+    await engine.recover('a', { epoch: 7 });
+    await engine.close();
+    await expectWhole(disk);
+    const after = await reopen(disk);
+    await expect(after.engine.recover('a', { epoch: 6 })).rejects.toMatchObject({ code: 'FENCED' });
+  });
+
+  test('by every restart, until the log has no file left, opens only when it can write again', async () => {
+    let disk = new MemoryDisk();
+    const warnings = [];
+    for (let restart = 0; restart < 8; restart++) {
+      const { engine, logged } = await reopen(disk);
+      warnings.push(...logged.filter((line) => line.startsWith('warn')));
+      // no round can finish from now on, so the write needs a file that is free already
+      disk.hold = (call) => (call.includes('/segments') ? new Promise(() => {}) : undefined);
+      await (await writeSegment(engine, `s${restart}`, 3)).seal();
+      disk = disk.copy();
+    }
+    expect(warnings).toEqual(['warn: the write-ahead log is full: syncing segment files first']);
+    const { engine } = await reopen(disk);
+    for (let at = 0; at < 8; at++) expect(await contentOf(engine, `s${at}`)).toEqual(bytesOf(3));
+  });
 });

@@ -84,6 +84,11 @@ export class WalFiles {
     return this.#files.some(isAvailable);
   }
 
+  /** @internal */
+  get hasGranted(): boolean {
+    return this.#files.some((file) => file.state === 'granted');
+  }
+
   get hasRetired(): boolean {
     return this.#files.some((file) => file.state === 'retired');
   }

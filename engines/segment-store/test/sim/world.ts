@@ -32,6 +32,7 @@ export class IoErrorWorld {
   readonly #random;
   readonly #fault;
   readonly #config;
+  readonly #holdsCopies;
   /** The acknowledged batches of each segment. */
   readonly #segments = new Map();
   #disk = new CachedDisk();
@@ -44,6 +45,7 @@ export class IoErrorWorld {
     const faults = Object.entries(FAULTS);
     this.#random = new SeededRandom(seed);
     this.#fault = faults[seed % faults.length];
+    this.#holdsCopies = seed % 11 < 4;
     this.#config = {
       writeBackBytes: 4096,
       tailBytes: this.#pick([16_384, 2 ** 20]),
@@ -90,12 +92,17 @@ export class IoErrorWorld {
 
   async #start() {
     const context = { fs: this.#disk.fs, trackWalEnd: (read) => (this.#walEnd = read) };
-    const options = { clock: this.#clock, config: this.#config, context };
+    const options = { clock: this.#clock, config: this.#config, holdsCopies: this.#holdsCopies, context };
     this.#process = { ...(await openInMemory(this.#disk.cache, options)), served: new Set(), isOver: false };
     for (let shard = 0; shard < SHARDS; shard++) void this.#produce(this.#process, shard);
   }
 
   async #restart(event) {
+    if (this.#holdsCopies) {
+      this.#say('checkpoints fail, so that the next process finds footers of segments in its log');
+      this.#disk.fault = (step) => (step.includes('checkpoint') ? 'EIO' : undefined);
+      await this.#pause(this.#random.next() * 8000);
+    }
     this.#say(event);
     this.#process.isOver = true;
     const walEnd = this.#walEnd();
@@ -123,6 +130,7 @@ export class IoErrorWorld {
           await writer.append([next], { base: batches.length });
           batches.push(next);
           process.served.add(shard);
+          if (this.#holdsCopies && this.#random.next() < 0.2) break;
         }
       } catch (error) {
         this.#say(`shard ${shard}: ${error.message}`);
