@@ -1,5 +1,6 @@
 import {
   type Counter,
+  isStorageError,
   type MaintainOptions,
   Pace,
   type SegmentConfigs,
@@ -271,8 +272,10 @@ export class Upkeep {
       try {
         if (!signal.aborted) await run(segment);
       } catch (error) {
+        // a node that is down is reported once, and not for each of its segments
+        const level = isStorageError(error, 'NODE_DOWN') ? 'debug' : 'warn';
         if (!signal.aborted)
-          logger.warn({ segment, err: error }, 'maintenance of a segment copy failed and will be retried');
+          logger[level]({ segment, err: error }, 'maintenance of a segment copy failed and will be retried');
       }
     };
     await new Pace(clock).map(segments, attempt, atOnce);
