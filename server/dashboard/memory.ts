@@ -9,11 +9,13 @@ export function MemoryCard(): View {
   return memory && describe(memory);
 }
 
-function describe({ totalBytes, residentBytes, pools, heaps, unexplainedBytes }: MemoryStatus): View {
+function describe(memory: MemoryStatus): View {
+  const { totalBytes, residentBytes, pools, heaps, unexplainedBytes, mappedFileBytes = 0 } = memory;
   const parts: MemoryStatus['pools'] = [
     ...pools,
     ...heaps.map(({ thread, heapBytes }) => ({ name: `heap of ${thread}`, usedBytes: heapBytes })),
     { name: 'unexplained', usedBytes: unexplainedBytes },
+    ...(mappedFileBytes > 0 ? [{ name: 'of that, mapped files', usedBytes: mappedFileBytes }] : []),
   ];
   return foldedCard(
     'Pools and heaps',

@@ -144,7 +144,14 @@ test('status and metrics split the resident memory into pools, heaps and the res
   withNode({ sets: [...SMALL, 'defaults.engine=memory'] }, async (node) => {
     await command(['pub', 'events', 'x'.repeat(MiB)], { node });
     await expect.poll(async () => (await memoryOf(node)).heaps.length).toBeGreaterThan(1);
-    const { pools, heaps, residentBytes, unexplainedBytes } = await memoryOf(node);
+    const { pools, heaps, residentBytes, unexplainedBytes, mappedFileBytes } = await memoryOf(node);
+    if (process.platform === 'linux') {
+      expect(mappedFileBytes).toBeGreaterThan(MiB);
+      expect(mappedFileBytes).toBeLessThan(unexplainedBytes);
+      expect((await command(['status'], { node })).out).toMatch(
+        /\nbuffers +main \d+ MiB.*\nfiles +[1-9]\d* MiB mapped/,
+      );
+    }
     const parts = [...pools.map((pool) => pool.usedBytes), ...heaps.map((heap) => heap.heapBytes)];
     expect(parts.reduce((sum, bytes) => sum + bytes, unexplainedBytes)).toBe(residentBytes);
     expect((await command(['status'], { node })).out).toMatch(/of 512 MiB resident.*memory.records: [12] of 256 MiB/s);

@@ -1,6 +1,6 @@
 /** Explains a node's resident memory with the pools that `registerPools` has added and the heaps of its threads. */
 import type { PrometheusMetrics, Sample } from '../metrics/prometheus.ts';
-import { readResidentBytes } from './resident-bytes.ts';
+import { readMappedFileBytes, readResidentBytes } from './resident-bytes.ts';
 import { type HeapStatus, measureThreads, threadHeaps, watchThreads } from './thread-heaps.ts';
 
 const USED = 'robust_memory_pool_used_bytes';
@@ -14,11 +14,15 @@ export interface MemoryStatus {
   readonly heaps: readonly HeapStatus[];
   /** Resident memory outside pools and heaps: code, native libraries, other buffers and the allocator's free memory. */
   readonly unexplainedBytes: number;
+  /** The part of that which is mapped from files, and which the kernel can drop. Only on Linux. */
+  readonly mappedFileBytes?: number;
 }
 
 export async function measureMemory(metrics: PrometheusMetrics): Promise<MemoryStatus> {
   await measureThreads();
-  return memoryStatus(metrics, metrics.sums('robust_memory_total_bytes').get('') || undefined);
+  const mappedFileBytes = readMappedFileBytes();
+  const status = memoryStatus(metrics, metrics.sums('robust_memory_total_bytes').get('') || undefined);
+  return { ...status, ...(mappedFileBytes !== undefined && { mappedFileBytes }) };
 }
 
 function memoryStatus(metrics: PrometheusMetrics, totalBytes: number | undefined): MemoryStatus {
@@ -55,6 +59,11 @@ export function addMemoryMetrics(metrics: PrometheusMetrics, totalBytes: number 
     'robust_memory_unexplained_bytes',
     'Resident memory outside pools and heaps',
     () => memoryStatus(metrics, totalBytes).unexplainedBytes,
+  );
+  metrics.gauge(
+    'robust_memory_mapped_file_bytes',
+    'The part of the unexplained memory that is mapped from files; 0 except on Linux',
+    () => readMappedFileBytes() ?? 0,
   );
 }
 

@@ -32,12 +32,15 @@ function describe(state: NodeStatus): string {
   return `${lines.join('\n')}\n`;
 }
 
-function describeMemory({ totalBytes, residentBytes, pools, heaps, unexplainedBytes }: MemoryStatus): string[] {
+function describeMemory(memory: MemoryStatus): string[] {
+  const { totalBytes, residentBytes, pools, heaps, unexplainedBytes, mappedFileBytes } = memory;
   const size = (bytes: number, limit?: number): string =>
     `${Math.round(bytes / 2 ** 20)}${limit === undefined ? '' : ` of ${Math.round(limit / 2 ** 20)}`} MiB`;
   return [
     `memory     ${size(residentBytes, totalBytes)} resident, ${size(unexplainedBytes)} unexplained`,
     `heaps      ${heaps.map(({ thread, heapBytes }) => `${thread} ${size(heapBytes)}`).join(', ')}`,
+    `buffers    ${heaps.map(({ thread, bufferBytes }) => `${thread} ${size(bufferBytes)}`).join(', ')}`,
+    ...(mappedFileBytes === undefined ? [] : [`files      ${size(mappedFileBytes)} mapped`]),
     ...pools.map(({ name, usedBytes, limitBytes }) => `pool       ${name}: ${size(usedBytes, limitBytes)}`),
   ];
 }
