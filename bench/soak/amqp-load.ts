@@ -33,14 +33,15 @@ export async function runAmqpLoad(
     });
     return opened;
   };
-  const send = async (body: string): Promise<void> => {
-    if (++sent % messagesPerConnection === 0) channel = undefined;
+  const send = async (bodies: string[]): Promise<void> => {
+    if ((sent % messagesPerConnection) + bodies.length >= messagesPerConnection) channel = undefined;
+    sent += bodies.length;
     const current = channel ?? (await reconnect());
-    current.sendToQueue(QUEUE, Buffer.from(body), { persistent: true });
+    for (const body of bodies) current.sendToQueue(QUEUE, Buffer.from(body), { persistent: true });
     await current.waitForConfirms();
   };
-  await sequence.run(perSecond, signal, (body) =>
-    inTime('a confirm', send(body)).catch((error) => {
+  await sequence.run(perSecond, signal, (bodies) =>
+    inTime('a confirm', send(bodies)).catch((error) => {
       channel = undefined;
       throw error;
     }),

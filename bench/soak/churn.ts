@@ -26,7 +26,7 @@ const { values: flags } = parseArgs({
   },
 });
 const SNAPSHOTS = 3;
-const SEGMENT_MS = 3000;
+const SPEED = 20;
 const RECONNECT_INTERVAL_MS = 450;
 const MESSAGES_PER_CONNECTION = 5;
 /** Messages per second in each protocol. */
@@ -35,7 +35,7 @@ const RATE = 40;
 process.removeAllListeners('warning'); // kafkajs computes a negative timeout now and then
 const folder = await mkdtemp(join(tmpdir(), 'robust-churn-'));
 const minio = await startMinio({ dir: join(folder, 'minio') });
-const nodes = createNodes(Number(flags.nodes), folder, minio, SEGMENT_MS);
+const nodes = createNodes(Number(flags.nodes), folder, minio, SPEED);
 process.on('exit', () => void Promise.all([nodes.kill(), minio.kill()]));
 process.on('SIGTERM', () => process.exit(1));
 for (const bucket of BUCKETS) await minio.createBucket(bucket);

@@ -1,9 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Consumer, type EachBatchPayload, Kafka, logLevel } from 'kafkajs';
+import { bursts } from './bursts.ts';
 import type { Written } from './sequence.ts';
 import type { Tally } from './tally.ts';
 
 const VALUE_BYTES = 1024;
+const SENDS_PER_SECOND = 2.5;
 const GROUP = 'soak';
 const TIMEOUT_MS = 60_000;
 
@@ -97,8 +99,7 @@ export class KafkaLoad {
   async #produce(topic: string, perSecond: number, signal: AbortSignal): Promise<void> {
     const producer = this.#kafka.producer({ idempotent: true, maxInFlightRequests: 1 });
     await producer.connect();
-    const each = Math.max(1, Math.round(perSecond / this.#partitions));
-    for (; !signal.aborted; await sleep((1000 * each * this.#partitions) / perSecond)) {
+    for await (const each of bursts(perSecond / this.#partitions, signal, SENDS_PER_SECOND)) {
       const batches = Array.from({ length: this.#partitions }, (_, partition) => {
         const first = this.#written.get(`${topic}/${partition}`) ?? 0;
         return Array.from({ length: each }, (_, at) => ({ partition, value: recordOf(first + at) }));

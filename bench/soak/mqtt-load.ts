@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import mqtt, { type IClientOptions, type MqttClient, Store } from 'mqtt';
+import { bursts } from './bursts.ts';
 import type { Written } from './sequence.ts';
 import type { Tally } from './tally.ts';
 
@@ -75,12 +76,13 @@ export class MqttLoad {
   }
 
   async #publish(client: MqttClient, qos: Qos, perSecond: number, signal: AbortSignal): Promise<void> {
-    for (; !signal.aborted; await sleep(1000 / perSecond)) {
-      const payload = `${this.#written[qos]} `.padEnd(PAYLOAD_BYTES, '.');
+    for await (const length of bursts(perSecond, signal)) {
+      const first = this.#written[qos] ?? 0;
+      const payloads = Array.from({ length }, (_, at) => `${first + at} `.padEnd(PAYLOAD_BYTES, '.'));
       try {
-        await client.publishAsync(`soak/${qos}`, payload, { qos });
-        this.#written[qos] = (this.#written[qos] ?? 0) + 1;
-        this.#tally.counted('mqtt written', 1);
+        await Promise.all(payloads.map((payload) => client.publishAsync(`soak/${qos}`, payload, { qos })));
+        this.#written[qos] = first + length;
+        this.#tally.counted('mqtt written', length);
       } catch (error) {
         this.#tally.failed(`mqtt publish at QoS ${qos} (the publisher stops)`, error);
         return;
@@ -89,15 +91,17 @@ export class MqttLoad {
   }
 
   async #retain(client: MqttClient, perSecond: number, signal: AbortSignal): Promise<void> {
-    for (let number = 0; !signal.aborted; number++) {
+    let sent = 0;
+    const retain = async (number: number): Promise<void> => {
       const name = number % RETAINED_NAMES;
       await client
         .publishAsync(`soak/retained/${name}`, String(number), { qos: 1, retain: true })
         .catch((error) => this.#tally.failed('mqtt retain', error));
       this.#retained[name] = number;
       this.#tally.counted('mqtt written', 1);
-      await sleep(1000 / perSecond);
-    }
+    };
+    for await (const length of bursts(perSecond, signal))
+      await Promise.all(Array.from({ length }, () => retain(sent++)));
   }
 
   async #cycleConnection(client: MqttClient, kept: object, awayMs: number, signal: AbortSignal): Promise<void> {

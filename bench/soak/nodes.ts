@@ -1,5 +1,3 @@
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
 import type { S3Server } from '../../test/support/servers/s3-server.ts';
 
@@ -7,12 +5,18 @@ export const BUCKETS = ['warm', 'cold', 'lake'] as const;
 export const KAFKA_TOPICS = ['local', 'memory', 's3', 'archived'] as const;
 /** One for each protocol. They also move through both archive tiers. */
 export const TABLE_TOPICS = ['archived', 'mqtt', 'amqp', 'rocketmq'] as const;
+const SEGMENT_MS = 60_000;
+const MIN_SEGMENT_MS = 3000;
 const START_TIMEOUT_MS = 180_000;
 /** Consumers must be able to catch up after a heap snapshot has frozen a node. */
 const MIN_RETENTION_MS = 90_000;
 
-/** The nodes under test, not yet started. Their logs are `folder/ID.log`. Other ages are multiples of `segmentMs`. */
-export function createNodes(count: number, folder: string, s3: S3Server, segmentMs = 60_000): ClusterNodes {
+/**
+ * The nodes under test, not yet started. Their logs are `folder/ID.log`.
+ * @param speed shortens the nodes' long timers, and the age of segments, of which the other ages are multiples
+ */
+export function createNodes(count: number, folder: string, s3: S3Server, speed: number): ClusterNodes {
+  const segmentMs = Math.max(MIN_SEGMENT_MS, Math.round(SEGMENT_MS / speed));
   const { endpoint, region, accessKeyId, secretAccessKey } = s3;
   // the cache is small enough to fill up during the warm-up
   const engine = {
@@ -46,6 +50,7 @@ export function createNodes(count: number, folder: string, s3: S3Server, segment
     `brokers.amqp.keepAcknowledgedMs=${4 * segmentMs}`,
     'tables.graceMs=1m',
   ];
-  process.env.NODE_OPTIONS = `--import=${pathToFileURL(join(import.meta.dirname, 'collected-memory.mjs'))}`;
+  const preloads = ['./collected-memory.mjs', `./short-timers.mjs?speed=${speed}`];
+  process.env.NODE_OPTIONS = preloads.map((file) => `--import=${new URL(file, import.meta.url)}`).join(' ');
   return new ClusterNodes({ folder, sets, amqp: true, rocketmq: true, startMs: START_TIMEOUT_MS });
 }

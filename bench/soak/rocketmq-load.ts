@@ -41,8 +41,8 @@ export async function runRocketMqLoad(
     }
   };
   const pulling = pull();
-  await sequence.run(perSecond, signal, (body) =>
-    inTime('a send', wire.send(TOPIC, body)).catch((error) => {
+  await sequence.run(perSecond, signal, (bodies) =>
+    inTime('a send', Promise.all(bodies.map((body) => wire.send(TOPIC, body)))).catch((error) => {
       wire.close();
       wire = new RemotingWire(nextPort());
       throw error;

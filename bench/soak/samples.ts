@@ -9,6 +9,8 @@ import type { Tally } from './tally.ts';
 export interface Sample {
   readonly hours: number;
   readonly residentMB: number;
+  /** Without mapped files. The kernel may drop those, which would hide growth. */
+  readonly anonymousMB: number;
   /** Live JavaScript objects, and buffers outside the heap, of all threads. */
   readonly heapMB: number;
   readonly externalMB: number;
@@ -66,6 +68,7 @@ export class Samples {
     const sample: Sample = {
       hours: (now.at - this.#startedAt) / 3_600_000,
       residentMB: metric('process_resident_memory_bytes') / 1e6,
+      anonymousMB: parts.resident - parts['mapped files'],
       heapMB: held.heapUsed / 1e6,
       externalMB: held.external / 1e6,
       openFiles: metric('process_open_fds'),

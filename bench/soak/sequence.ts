@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { bursts } from './bursts.ts';
 import type { Tally } from './tally.ts';
 
 const BODY_BYTES = 200;
@@ -35,18 +36,19 @@ export class Sequence {
   }
 
   /** Sends until `signal` aborts, then waits until everything is read. */
-  async run(perSecond: number, signal: AbortSignal, send: (body: string) => Promise<unknown>): Promise<void> {
-    for (let acknowledgedAt = performance.now(); !signal.aborted; await sleep(1000 / perSecond)) {
-      const number = this.#count++;
-      this.#unread.add(number);
+  async run(perSecond: number, signal: AbortSignal, send: (bodies: string[]) => Promise<unknown>): Promise<void> {
+    let acknowledgedAt = performance.now();
+    for await (const length of bursts(perSecond, signal)) {
+      const numbers = Array.from({ length }, () => this.#count++);
+      for (const number of numbers) this.#unread.add(number);
       try {
-        await send(bodyOf(number));
+        await send(numbers.map(bodyOf));
         acknowledgedAt = performance.now();
-        this.#tally.counted(`${this.#topic} written`, 1);
+        this.#tally.counted(`${this.#topic} written`, length);
       } catch (error) {
-        this.#unread.delete(number);
-        this.#unacknowledged.push(number);
-        this.#tally.counted(`${this.#topic} unacknowledged`, 1);
+        for (const number of numbers) this.#unread.delete(number);
+        this.#unacknowledged.push(...numbers);
+        this.#tally.counted(`${this.#topic} unacknowledged`, length);
         if (performance.now() - acknowledgedAt < TIMEOUT_MS) continue;
         this.#tally.failed(`${this.#topic} send (the producer stops)`, error);
         break;

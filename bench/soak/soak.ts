@@ -4,6 +4,9 @@
  * there. Retention is only minutes, so resource use must stay flat. Clients verify everything they receive, and DuckDB
  * verifies the tables. Exits with 1 if a node's memory grew by more than `--limit` MB per hour after the warm-up, if a
  * table had too many objects, or if anything was lost or failed.
+ *
+ * `--hours 1 --speed 168` has the messages and connections of a week. The nodes' timers of over a minute are shortened
+ * too. Such a run fails if a node's memory grows by 2 % in its second half.
  */
 import { copyFile, mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -30,6 +33,7 @@ const { values: flags } = parseArgs({
     nodes: { type: 'string', default: '1' },
     /** Messages per second: 45% each for Kafka and MQTT, and 5% each for AMQP and RocketMQ. */
     rate: { type: 'string', default: '100' },
+    speed: { type: 'string', default: '1' },
     /** MB per hour. */
     limit: { type: 'string', default: '4' },
     /** Hours at the start that are excluded from the memory growth check, at most a quarter of the run. */
@@ -38,17 +42,22 @@ const { values: flags } = parseArgs({
     out: { type: 'string', default: '.cache/soak.csv' },
   },
 });
-const [hours, rate, limit] = [Number(flags.hours), Number(flags.rate), Number(flags.limit)];
-const warmUp = Math.min(Number(flags['warm-up']), hours / 4);
+const [hours, speed, limit] = [Number(flags.hours), Number(flags.speed), Number(flags.limit)];
+const rate = speed * Number(flags.rate);
+const warmUp = speed > 1 ? hours / 2 : Math.min(Number(flags['warm-up']), hours / 4);
 const out = resolve(flags.out);
 const PARTITIONS = 2;
 /** How long a group member or a session stays connected, and how long it stays away. */
-const RECONNECT_INTERVAL_MS = 45_000;
+const RECONNECT_INTERVAL_MS = 45_000 / speed;
+/** Of the resident memory, in the second half of an accelerated run. */
+const MAX_GROWTH_FRACTION = 0.02;
 const READ_ALL_INTERVAL_MINUTES = 5;
-const MEMORY_METRICS = ['residentMB', 'heapMB', 'externalMB'] as const;
+const MEMORY_METRICS = ['residentMB', 'anonymousMB', 'heapMB', 'externalMB'] as const;
 
-if (!['1', '3'].includes(flags.nodes) || !(hours > 0 && rate > 0 && limit >= 0 && warmUp >= 0)) {
-  console.error('--nodes must be 1 or 3, and --hours, --rate, --limit and --warm-up must be positive numbers.');
+if (!['1', '3'].includes(flags.nodes) || !(hours > 0 && rate > 0 && speed >= 1 && limit >= 0 && warmUp >= 0)) {
+  console.error(
+    '--nodes must be 1 or 3, and --hours, --rate, --speed, --limit and --warm-up must be positive numbers.',
+  );
   process.exit(2);
 }
 const isCluster = flags.nodes === '3';
@@ -59,7 +68,7 @@ await mkdir(dirname(out), { recursive: true });
 console.log(await machineFacts(folder));
 console.log(`${rate} messages/s for ${hours} hours; data and logs are in ${folder}, samples in ${dirname(out)}`);
 const minio = await startMinio({ dir: join(folder, 'minio') });
-const nodes = createNodes(Number(flags.nodes), folder, minio);
+const nodes = createNodes(Number(flags.nodes), folder, minio, speed);
 process.on('exit', () => void Promise.all([nodes.kill(), minio.kill()]));
 process.on('SIGTERM', () => process.exit(1));
 let isGood = false;
@@ -119,6 +128,8 @@ async function soak(): Promise<boolean> {
   });
   await reading;
   console.log(Object.fromEntries(tally.counts));
+  const written = [...tally.counts].reduce((sum, [what, count]) => sum + (what.endsWith('written') ? count : 0), 0);
+  console.log(`the messages of ${(written / Number(flags.rate) / 3600).toFixed(1)} hours at ${flags.rate} a second`);
   await store.checkRows([...kafka.written('archived'), ...mqtt.written, ...amqp.written, ...rocketmq.written]);
   const growing = nodes.ids.filter((id, at) => !isFlat(id, samples[at]));
   console.log(`${tally.lostCount} lost, ${tally.errorCount} errors`);
@@ -152,9 +163,10 @@ function isFlat(id: number, { all, parts }: Samples): boolean {
     );
     if (Math.abs(growth) >= 0.1) console.log(`  ${name}: growth ${growth.toFixed(2)} MB per hour`);
   }
-  const grown = MEMORY_METRICS.filter((key) => slope(samples, key) > limit);
+  const allowed = speed > 1 ? (MAX_GROWTH_FRACTION * first.residentMB) / (hours - warmUp) : limit;
+  const grown = MEMORY_METRICS.filter((key) => slope(samples, key) > allowed);
   console.log(
-    grown.length === 0 ? `flat: none above ${limit} MB an hour` : `GROWS: ${grown.join()}: above ${limit} MB an hour`,
+    `${grown.length === 0 ? 'flat: none' : `GROWS: ${grown.join()}:`} above ${allowed.toFixed(1)} MB an hour`,
   );
   return grown.length === 0;
 }
