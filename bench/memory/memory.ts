@@ -2,6 +2,7 @@
  * `npm run bench -- memory`: a node with `memory.totalBytes` under producers at full speed and slow consumers on all
  * four protocols. Half of the consumers stop reading, and half lag. Exits with 1 if the node's peak resident memory
  * exceeds its total, a send keeps failing, or an acknowledged message is missing. Needs Linux.
+ * With `--enforce`, the total is the limit of a cgroup instead of a setting. That needs root.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
@@ -15,6 +16,7 @@ import { inTime, until } from '../../test/support/wait.ts';
 import { machineFacts } from '../support/machine.ts';
 import { describeParts, memoryParts } from '../support/memory-parts.ts';
 import { type Load, loadsOf, readBack } from './loads.ts';
+import { memoryCgroup } from './memory-cgroup.ts';
 import { slowLink } from './slow-link.ts';
 
 const { values: flags } = parseArgs({
@@ -25,6 +27,7 @@ const { values: flags } = parseArgs({
     bytes: { type: 'string', default: '8192' },
     /** In MiB, instead of the total of each case. */
     total: { type: 'string' },
+    enforce: { type: 'boolean', default: false },
     /** Prints every sample. */
     verbose: { type: 'boolean', default: false },
     set: { type: 'string', multiple: true, default: [] },
@@ -51,9 +54,12 @@ async function runCase(name: string): Promise<boolean> {
   await using cleanup = new AsyncDisposableStack();
   const folder = await mkdtemp(join(tmpdir(), 'robust-memory-'));
   cleanup.defer(() => rm(folder, { recursive: true }));
-  const sets = [`memory.totalBytes=${total}MiB`, 'brokers.amqp.keepAcknowledgedMs=never', ...flags.set];
+  const sets = ['brokers.amqp.keepAcknowledgedMs=never', ...flags.set];
+  const cgroup = flags.enforce ? cleanup.use(await memoryCgroup(folder, total * MiB)) : undefined;
+  if (cgroup === undefined) sets.unshift(`memory.totalBytes=${total}MiB`);
+  else cleanup.defer(async () => console.log(`  killed by the kernel: ${await cgroup.kills()} times`));
   if (name === 'bucket') sets.push(...(await startBucket(folder, cleanup)));
-  const node = new ServerProcess({ data: join(folder, 'data'), sets, amqp: true, rocketmq: true });
+  const node = new ServerProcess({ data: join(folder, 'data'), sets, amqp: true, rocketmq: true, bin: cgroup?.bin });
   process.on('exit', () => void node.kill());
   cleanup.defer(() => node.kill());
   cleanup.defer(() => console.log(node.log.match(/.*\b(warn|error)\b.*/gi)?.join('\n') ?? '  no warnings'));
@@ -86,7 +92,8 @@ async function runCase(name: string): Promise<boolean> {
   console.log(`  ${await processorTimes(node)}`);
   console.log(`  highest sample, MiB: ${describeParts(highest)}`);
   console.log(`  peak: ${peak.toFixed(0)} of ${total} MiB${peak < total ? '' : ', EXCEEDED'}`);
-  return peak < total && lost === 0;
+  // a cgroup is not charged for the program's files that another process has read first
+  return (cgroup !== undefined || peak < total) && lost === 0;
 }
 
 /** Kafka's topic is stored in the bucket, RocketMQ's is archived there, and MQTT's has a table there. */
