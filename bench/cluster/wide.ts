@@ -7,7 +7,8 @@
  * Each record must be at the offset in its acknowledgement. A failed run keeps the data and logs of RobustMQ's nodes.
  *
  * With `--faults none,kill,slow`, RobustMQ's restarts have these faults in turn: kill -9 during the handover, and a slow
- * disk under another node. `slow` needs root, loop devices and xfs_io.
+ * disk under another node. `slow` needs root, loop devices and xfs_io. `--counts` prints what a shard costs
+ * RobustMQ's nodes together, and slows them down.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -26,6 +27,7 @@ import { install } from '../../tools/install/install.ts';
 import { usageOf } from '../peers/brokers.ts';
 import { machineFacts } from '../support/machine.ts';
 import { selectByName } from '../support/select.ts';
+import { countIn } from './counts.ts';
 import { create, KAFKA_CLUSTER_SETTINGS } from './systems.ts';
 import { WideProducer } from './wide-producer.ts';
 
@@ -39,6 +41,7 @@ const { values: flags } = parseArgs({
     dir: { type: 'string', default: tmpdir() },
     bin: { type: 'string' },
     faults: { type: 'string', default: 'none' },
+    counts: { type: 'boolean', default: false },
   },
 });
 
@@ -91,11 +94,20 @@ const FAULTS = selectByName<Stop>(
   flags.faults,
 );
 
+let countWork: ReturnType<typeof countIn> | undefined;
+
+/** Prints the work since the last call, unless `what` is missing. */
+async function printCounts(what?: string, shards = SHARDS): Promise<void> {
+  const counts = await countWork?.(shards);
+  if (counts !== undefined && what !== undefined) console.log(`    ${what}: ${counts}`);
+}
+
 const SYSTEMS: Readonly<Record<string, (folder: string, stack: AsyncDisposableStack) => Promise<Broker[]>>> = {
   async journal(folder, stack) {
     const disks = FAULTS.some(([name]) => name === 'slow') ? new Disks() : undefined;
     // the images stay in the folder
     stack.defer(() => disks?.unmountAll());
+    if (flags.counts) countWork = countIn(join(folder, 'counts'));
     const prepare = (disk: string) => disks?.make(disk, DISK_SIZE);
     const nodes = new ClusterNodes({ folder, sets: [], bin: flags.bin, startMs: START_TIMEOUT_MS, prepare });
     stack.defer(() => nodes.close());
@@ -141,6 +153,7 @@ for (const [name, start] of selectByName(SYSTEMS, flags.systems)) {
     throw new Error(`the run failed, and ${folder} was kept`, { cause });
   }
   await rm(folder, { recursive: true });
+  countWork = undefined;
 }
 
 async function measure(brokers: readonly Broker[]): Promise<void> {
@@ -151,9 +164,11 @@ async function measure(brokers: readonly Broker[]): Promise<void> {
   await using wide = new WideProducer(ports, 'wide');
   const cpuSeconds = (): number => brokers.reduce((sum, { pid }) => sum + usageOf(pid()).seconds, 0);
   const writeToAll = async (what: string): Promise<void> => {
+    await printCounts();
     const before = cpuSeconds();
     for (let shard = 0; shard < SHARDS; shard++) wide.send(shard);
     console.log(`  ${what}: ${seconds(await wide.flush())}, ${(cpuSeconds() - before).toFixed(1)} CPU s`);
+    await printCounts('for each shard');
   };
   for (let shard = 0; shard < SMALL_SHARDS; shard++) small.send(shard);
   await small.flush();
@@ -208,9 +223,12 @@ async function restartInTurn(
   for (const [at, broker] of restarted.entries()) {
     // each round shifts the faults, so that every node meets each
     const [, stopWithFault] = FAULTS[(at + round) % FAULTS.length];
+    await printCounts();
     const began = performance.now();
     const how = await stopWithFault(broker, brokers[(at + 1) % NODES]);
     const stopped = performance.now();
+    // only the first node is known to own a third of the shards
+    if (round + at === 0) await printCounts('for each shard that is handed over', SHARDS / NODES);
     await broker.start();
     const stop = `${how} ${seconds(stopped - began)}`;
     console.log(`  node ${at + 1}: ${stop}, start ${seconds(performance.now() - stopped)}, ${await pauses()}`);
