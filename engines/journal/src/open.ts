@@ -37,7 +37,7 @@ export async function openJournal(
       durableEnd = read;
     },
   };
-  const storeOptions = { name: 'journal', hasUniqueNames: true, onGroup: () => {} };
+  const storeOptions = { name: 'journal', holdsCopies: true, onGroup: () => {} };
   const store = await openSegmentStore(tracked, storeOptions).catch((cause: unknown) => {
     if (ctx.nodes === undefined || !isStorageError(cause, 'CORRUPT')) throw cause;
     // Replace the store's hint: it assumes that there is no other replica, and following it would lose records.
