@@ -98,10 +98,11 @@ export class SegmentSync {
     const { fs, paths } = this.#options;
     const { id, log, state, corrupt } = segment;
     const footerPath = paths.of(id, 'footer');
+    const unreadable = (): undefined => undefined; // it is written again
     const [footer, logBytes = 0, indexBytes = 0] = await Promise.all([
-      readFile(fs, footerPath),
-      sizeOf(fs, log.path),
-      sizeOf(fs, paths.of(id, 'index')),
+      readFile(fs, footerPath).catch(unreadable),
+      sizeOf(fs, log.path).catch(unreadable),
+      sizeOf(fs, paths.of(id, 'index')).catch(unreadable),
     ]);
     const isSame = state !== undefined && footer?.equals(descriptorBytesOf(segment, state)) === true;
     const { count } = log.index;

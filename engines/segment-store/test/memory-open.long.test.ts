@@ -927,6 +927,15 @@ describe('a store of copies whose checkpoint round is interrupted', () => {
     await expectWhole(disk);
   });
 
+  test('writes a footer again that cannot be read', async () => {
+    const disk = await interrupted();
+    const { engine } = await reopen(disk);
+    disk.unreadable = (path) => (path.endsWith('/a.footer') ? errorWithCode('EIO') : undefined);
+    await engine.close();
+    expect(written(disk)).toEqual(['a', 'c', 'd']);
+    await expectWhole(disk);
+  });
+
   test('keeps a fence that is newer than the footer', async () => {
     const disk = await interrupted();
     const { engine } = await reopen(disk);
