@@ -51,7 +51,7 @@ export class MqttLoad {
     const kept = { incomingStore, outgoingStore };
     const sleeper = await this.#connect('soak-sleeper', { clean: false, ...kept });
     await reconnectingReader.subscribe(sleeper);
-    const cycling = this.#cycleConnection(sleeper, kept, awayMs, signal);
+    const cycling = this.#cycleConnection(sleeper, { kept, reader: reconnectingReader }, awayMs, signal);
     const writer = await this.#connect('soak-writer', { clean: true });
     await Promise.all([
       ...QOS_LEVELS.map((qos) => this.#publish(writer, qos, perSecond / (QOS_LEVELS.length + 1), signal)),
@@ -104,9 +104,17 @@ export class MqttLoad {
       await Promise.all(Array.from({ length }, () => retain(sent++)));
   }
 
-  async #cycleConnection(client: MqttClient, kept: object, awayMs: number, signal: AbortSignal): Promise<void> {
+  async #cycleConnection(
+    client: MqttClient,
+    { kept, reader }: { kept: object; reader: Reader },
+    awayMs: number,
+    signal: AbortSignal,
+  ): Promise<void> {
     while (!signal.aborted) {
+      const backlog = [...this.#written];
       await sleep(awayMs, undefined, { signal }).catch(() => {});
+      // with very short connections, it would fall behind retention
+      while (reader.missing(backlog) > 0 && !signal.aborted) await sleep(20);
       await client.endAsync();
       await sleep(awayMs, undefined, { signal }).catch(() => {});
       const isBack = new Promise((resolve) => client.once('connect', resolve));

@@ -5,6 +5,7 @@ export class Tally {
   readonly counts = new Map<string, number>();
   lostCount = 0;
   errorCount = 0;
+  #logged = 0;
 
   counted(what: string, count: number): void {
     this.counts.set(what, (this.counts.get(what) ?? 0) + count);
@@ -22,7 +23,7 @@ export class Tally {
   }
 
   #log(what: string): void {
-    if (this.lostCount + this.errorCount > MAX_LOGGED) return;
+    if (++this.#logged > MAX_LOGGED) return;
     console.error(`${new Date().toISOString()} ${what}`);
   }
 }
