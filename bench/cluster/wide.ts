@@ -6,8 +6,8 @@
  * Apache Kafka has three replicas and `min.insync.replicas=2`, and does not sync appends, which is its default.
  * Each record must be at the offset in its acknowledgement. A failed run keeps the data and logs of RobustMQ's nodes.
  *
- * With `--faults none,kill,slow`, RobustMQ's restarts have these faults in turn: kill -9 during the handover, and a slow
- * disk under another node. `slow` needs root, loop devices and xfs_io. `--counts` prints what a shard costs
+ * With `--faults none,kill,slow`, RobustMQ's restarts have these faults in turn: kill -9 during the handover, and a
+ * slow disk under another node. `slow` needs root, loop devices and xfs_io. `--counts` prints what a shard costs
  * RobustMQ's nodes together, and slows them down.
  */
 import { mkdtemp, rm } from 'node:fs/promises';

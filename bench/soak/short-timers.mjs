@@ -1,6 +1,7 @@
 /**
- * Preloaded into each node under test, as `short-timers.mjs?speed=N`. The part of a timer's delay beyond a minute passes
- * N times as fast, so that hourly and daily work happens. Shorter timers include the timeouts of healthy requests.
+ * Preloaded into each node under test, as `short-timers.mjs?speed=N`. The part of a timer's delay beyond a minute
+ * passes N times as fast, so that hourly and daily work happens. Shorter timers include the timeouts of healthy
+ * requests.
  */
 const UNCHANGED_MS = 60_000;
 const speed = Number(new URL(import.meta.url).searchParams.get('speed'));

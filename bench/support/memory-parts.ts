@@ -1,6 +1,6 @@
 import type { MemoryStatus } from '../../server/src/memory/memory-account.ts';
 
-/** A node's memory account, in MB unless another unit is given. Files and buffers overlap with the pools and the rest. */
+/** A node's memory account, in MB unless another unit is given. Files and buffers overlap with the rest. */
 export async function memoryParts(adminPort: number, unit = 1e6): Promise<Record<string, number>> {
   const response = await fetch(`http://127.0.0.1:${adminPort}/status.json`);
   const { memory }: { memory: MemoryStatus } = await response.json();

@@ -12,7 +12,7 @@ export function readResidentBytes(): number {
   return lastBytes;
 }
 
-/** The resident part of mapped files: Node, its libraries and LevelDB's tables. Known only on Linux. */
+/** The resident part of mapped files: Node, its libraries and LevelDB's data. Known only on Linux. */
 export function readMappedFileBytes(): number | undefined {
   try {
     const kibibytes = /^RssFile:\s*(\d+)/m.exec(readFileSync('/proc/self/status', 'latin1'))?.[1];
