@@ -110,10 +110,13 @@ describe('accepting a loss', () => {
     const world = await damagedWorld();
     await world.skip(MINUTE);
     const { log } = world.shard('t');
+    // a read is refused for a moment after the background's own attempt
+    if (log.refusal() !== undefined) await world.skip(1000);
     const reading = world
       .shard('t')
       .offsets()
       .catch(() => {});
+    expect(log.phase).toBe('loading');
     await world.run(
       (async () => {
         while (log.phase !== 'acquiring') await log.environment.meta.get('any');
