@@ -131,7 +131,10 @@ export class KafkaLoad {
   /** Runs a second member that alternately joins and leaves. */
   async #runTransientMember(memberMs: number, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
+      const backlog = new Map(this.#written);
       await sleep(memberMs, undefined, { signal }).catch(() => {});
+      // a very short membership reads nothing, so its partitions would fall behind retention
+      while (this.#unread(backlog) > 0 && !signal.aborted) await sleep(20);
       if (signal.aborted) return;
       try {
         const member = await this.#member();
@@ -167,9 +170,9 @@ export class KafkaLoad {
       );
   }
 
-  #unread(): number {
+  #unread(written: ReadonlyMap<string, number> = this.#written): number {
     let sum = 0;
-    for (const [shard, count] of this.#written) sum += Math.max(0, count - (this.#read.get(shard) ?? 0));
+    for (const [shard, count] of written) sum += Math.max(0, count - (this.#read.get(shard) ?? 0));
     return sum;
   }
 }
