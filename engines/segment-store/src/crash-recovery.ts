@@ -129,7 +129,7 @@ export async function surveySegmentFiles(
   const found = new Set(names);
   for (const name of names) {
     const file = parseSegmentFile(name);
-    if (file !== undefined) table.usedNames.add(file.id);
+    if (file !== undefined) table.usedNames?.add(file.id);
     // where names are used again, a power cut could leave a new footer beside the log of an earlier segment
     const replayed = holdsCopies && file?.kind === 'footer' && !file.temporary ? table.get(file.id) : undefined;
     if (replayed?.sealed === true && !replayed.hasFooter) replayed.mayBeFinished = true;

@@ -27,8 +27,6 @@ export interface EngineParts {
   readonly files: WalFiles;
   /** @internal The directory has never been opened before. */
   readonly isNew: boolean;
-  /** @internal See `StoreOptions`. */
-  readonly holdsCopies: boolean;
   readonly direct?: DirectWrites;
   readonly checkpointer: Checkpointer;
   readonly logReads: LogReads;

@@ -23,6 +23,7 @@ import { freeChunks } from './segment/tail.ts';
 import { SegmentTable } from './segment-table.ts';
 import { DIRECT_WRITE_BYTES, MAX_BATCH_BYTES, type SegmentStoreSettings, STORE_DEFAULTS } from './settings.ts';
 import { type SegmentStore, SegmentStoreEngine } from './store.ts';
+import { UsedNames } from './used-names.ts';
 import { FilePreparer } from './wal/file-preparer.ts';
 import { SECTOR_BYTES } from './wal/frames.ts';
 import { ZERO_BYTES } from './wal/group-writer.ts';
@@ -83,6 +84,7 @@ async function openLocked(
   const found = await readCheckpoint(ctx, dir, known !== undefined);
   const survey = await surveyWal(fs, walDir, found.place.sequence);
   const table = new SegmentTable();
+  if (holdsCopies) table.usedNames = new UsedNames();
   const cache = new FileCache(fs, settings.maxOpenFiles);
   const rebuild = new Rebuild({ table, paths, cache, indexInterval: settings.indexIntervalBytes }, found);
   checkWalComplete(dir, found, survey);
@@ -220,7 +222,6 @@ async function openLocked(
     wal,
     files,
     isNew: known === undefined,
-    holdsCopies,
     direct,
     checkpointer,
     logReads,

@@ -1,14 +1,14 @@
 import type { SegmentId } from '@robustmq/core';
 import type { OpenSegment } from './segment/open-segment.ts';
-import { UsedNames } from './used-names.ts';
+import type { UsedNames } from './used-names.ts';
 
 /** All segments that still depend on the write-ahead log. */
 export class SegmentTable {
   readonly #byId = new Map<SegmentId, OpenSegment>();
   readonly #byNumber = new Map<number, OpenSegment>();
   readonly #dirty = new Set<OpenSegment>();
-  /** @internal Also has the segments that have left this table, or were never in it. */
-  readonly usedNames: UsedNames = new UsedNames();
+  /** @internal Only in a store of copies. Also has the segments that have left this table, or were never in it. */
+  usedNames: UsedNames | undefined;
   nextNumber = 1;
   /** Data of an unidentified segment was lost, so a segment id that is not found may have existed. */
   suspect = false;
@@ -27,7 +27,7 @@ export class SegmentTable {
 
   add(segment: OpenSegment): void {
     this.#byId.set(segment.id, segment);
-    this.usedNames.add(segment.id);
+    this.usedNames?.add(segment.id);
     // ingested segments have number 0: the WAL never refers to them by number
     if (segment.number > 0) this.#byNumber.set(segment.number, segment);
     this.nextNumber = Math.max(this.nextNumber, segment.number + 1);

@@ -252,7 +252,7 @@ export class SegmentStoreEngine implements SegmentStore {
     const { mayUseReserve = false } = options;
     // only batches are admitted, so a copy that has just the producer state may use the whole reserve, like a seal
     if (space.full && !mayUseReserve) throw this.#error('DISK_FULL', 'The disk is full', id);
-    table.usedNames.add(id);
+    table.usedNames?.add(id);
     const release = this.#locks.hide(id);
     try {
       cache.forget(paths.of(id, 'log'));
@@ -338,8 +338,7 @@ export class SegmentStoreEngine implements SegmentStore {
 
   /** Like {@link #hasFiles}, but it may overlook copies that were put here while the store is open. */
   #isTaken(id: SegmentId, kinds?: readonly FileKind[]): Promise<boolean> {
-    const { holdsCopies, table } = this.#parts;
-    return holdsCopies && !table.usedNames.mayHave(id) ? Promise.resolve(false) : this.#hasFiles(id, kinds);
+    return this.#parts.table.usedNames?.mayHave(id) === false ? Promise.resolve(false) : this.#hasFiles(id, kinds);
   }
 
   async #hasFiles(id: SegmentId, kinds: readonly FileKind[] = ['footer', 'log', 'head', 'index']): Promise<boolean> {
