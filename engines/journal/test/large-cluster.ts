@@ -21,8 +21,9 @@ export class LargeCluster {
   readonly meta = new MemoryMeta();
   readonly network = Object.assign(new SimNetwork(this), { calm: true });
   readonly machines = new Map();
+  readonly warnings = [];
   /** `reads` are calls of `get` and `list`, and `rows` the rows that they returned. */
-  #counts = { reads: 0, rows: 0, segmentRows: 0, commits: 0 };
+  #counts = { reads: 0, rows: 0, segmentRows: 0, memberLists: 0, commits: 0 };
   #segments = 0;
   readonly #config;
 
@@ -75,7 +76,7 @@ export class LargeCluster {
 
   /** @returns what `run` has asked of Meta */
   async count(run) {
-    this.#counts = { reads: 0, rows: 0, segmentRows: 0, commits: 0 };
+    this.#counts = { reads: 0, rows: 0, segmentRows: 0, memberLists: 0, commits: 0 };
     await run();
     return { ...this.#counts };
   }
@@ -114,7 +115,8 @@ export class LargeCluster {
     Object.assign(machine, { process, metrics: new Map() });
     const metrics = { ...noopMetrics, gauge: (name, _help, read) => machine.metrics.set(name, read) };
     const clock = process.clock(this.clock, 0);
-    const world = { clock, metrics, traits, random: this.random, logger: silentLogger, meta: this.#metaOf(machine) };
+    const logger = { ...silentLogger, warn: (_facts, message) => this.warnings.push(message), child: () => logger };
+    const world = { clock, metrics, traits, random: this.random, logger, meta: this.#metaOf(machine) };
     const nodes = this.network.of(node, process);
     const instance = await openInstance(
       { ...journal, open: (ctx) => openOn({ ...ctx, nodes }, disk.forJournal(process)) },
@@ -146,6 +148,7 @@ export class LargeCluster {
       this.#counts.reads++;
       this.#counts.rows += entries.length;
       if (entries[0]?.key.startsWith('engines/journal/segment/')) this.#counts.segmentRows += entries.length;
+      if (entries.length > 1 && entries[0].key.startsWith('engines/journal/node/')) this.#counts.memberLists++;
     };
     const call = (run, count) => async (argument) => {
       await process.pass();

@@ -56,6 +56,28 @@ test("replacing a dead node reads only its segments' rows, and removing it delet
   await removal;
 });
 
+test('a node that copies many segments does not list the members for each', async () => {
+  const cluster = await started(3, 1000, { replaceAfterMs: 10_000 });
+  await cluster.start(cluster.add());
+  const { memberLists } = await cluster.count(async () => {
+    cluster.kill(3);
+    await cluster.until(() => copiesOn(cluster, 4) === 1000);
+  });
+  expect(memberLists).toBeLessThan(500);
+});
+
+test('a node whose sources go down during a repair does not warn for each segment', async () => {
+  const cluster = await started(3, 500, { replaceAfterMs: 10_000 });
+  await cluster.start(cluster.add());
+  cluster.machines.get(4).disk.delayMs = 20;
+  cluster.kill(3);
+  await cluster.until(() => copiesOn(cluster, 4) > 0);
+  for (const node of [1, 2]) cluster.kill(node);
+  await cluster.clock.advance(60_000);
+  expect(copiesOn(cluster, 4)).toBeLessThan(400);
+  expect(cluster.warnings.length).toBeLessThan(20);
+});
+
 test('a node repairs segments while it is still checking its own copies after a start', async () => {
   const cluster = await LargeCluster.found({ replaceAfterMs: 10_000 });
   const nodes = Array.from({ length: 4 }, () => cluster.add());
