@@ -1,11 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Consumer, type EachBatchPayload, Kafka, logLevel } from 'kafkajs';
 import { bursts } from './bursts.ts';
+import { MEMORY_ENGINE_BYTES } from './nodes.ts';
 import type { Written } from './sequence.ts';
 import type { Tally } from './tally.ts';
 
 const VALUE_BYTES = 1024;
 const SENDS_PER_SECOND = 2.5;
+/** Of a shard in a full memory engine. Both shards can be on one node, and small segments waste part of their slabs. */
+const MIN_RECORDS_IN_MEMORY = MEMORY_ENGINE_BYTES / 4 / VALUE_BYTES;
 const GROUP = 'soak';
 const TIMEOUT_MS = 60_000;
 
@@ -157,9 +160,16 @@ export class KafkaLoad {
         continue;
       }
       this.#tally.counted('kafka read', 1);
-      if (Number(offset) > expected) this.#tally.lost(`kafka ${shard} at ${expected}`, Number(offset) - expected);
+      if (Number(offset) > expected) this.#countGap(topic, shard, expected, Number(offset));
       this.#read.set(shard, Number(offset) + 1);
     }
+  }
+
+  /** A gap is a loss, unless the later records have filled the memory engine. Only an accelerated run does that. */
+  #countGap(topic: string, shard: string, from: number, to: number): void {
+    const later = (this.#written.get(shard) ?? 0) - to;
+    if (topic === 'memory' && later >= MIN_RECORDS_IN_MEMORY) this.#tally.counted('kafka evicted', to - from);
+    else this.#tally.lost(`kafka ${shard} at ${from}, with ${later} later records`, to - from);
   }
 
   #check(topic: string, partition: number, offset: string, value: Buffer | null): void {

@@ -5,6 +5,8 @@ export const BUCKETS = ['warm', 'cold', 'lake'] as const;
 export const KAFKA_TOPICS = ['local', 'memory', 's3', 'archived'] as const;
 /** One for each protocol. They also move through both archive tiers. */
 export const TABLE_TOPICS = ['archived', 'mqtt', 'amqp', 'rocketmq'] as const;
+/** On each node. When it is full, the `memory` topic drops its oldest records. */
+export const MEMORY_ENGINE_BYTES = 32 * 2 ** 20;
 const SEGMENT_MS = 60_000;
 const MIN_SEGMENT_MS = 3000;
 const START_TIMEOUT_MS = 180_000;
@@ -41,7 +43,7 @@ export function createNodes(count: number, folder: string, s3: S3Server, speed: 
   ];
   const sets = [
     ...BUCKETS.map((bucket) => `engines.${bucket}=${JSON.stringify({ ...engine, bucket })}`),
-    'engines.ram={use: memory, limitBytes: 32MiB}',
+    `engines.ram={use: memory, limitBytes: ${MEMORY_ENGINE_BYTES}}`,
     // sealed segments stay in memory until a checkpoint, so the warm-up must include one
     ...(count > 1 ? ['engines.journal={use: journal, checkpointBytes: 4MiB}', 'defaults.engine=journal'] : []),
     `topics=${JSON.stringify(topics)}`,
