@@ -6,7 +6,7 @@
  * journal with that of another commit. The method is that of support/comparison.ts.
  */
 import { mkdtempDisposable } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cpus, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { install } from '../../tools/install/install.ts';
@@ -52,8 +52,14 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
     what: '10 MB/s to one partition',
     partitionsEach: 1,
     async run([first], seconds) {
+      const before = idleSeconds();
       const latencies = await produceSteadily(first as Leader, seconds); // there are three leaders, one per broker
-      const figures = { 'ms p50': latencies.percentile(50), 'ms p99': latencies.percentile(99) };
+      const figures = {
+        'ms p50': latencies.percentile(50),
+        'ms p99': latencies.percentile(99),
+        // without any, the latency is mostly a wait for a core
+        'idle cores': (idleSeconds() - before) / seconds,
+      };
       return { bytes: latencies.count * 1000, figures };
     },
   },
@@ -134,6 +140,10 @@ function onAllBrokers(produce: (leader: Leader, shouldContinue: ShouldContinue) 
     const bytes = each.reduce((sum, some) => sum + some);
     return { bytes, figures: { 'MB/s': bytes / 1000 / (performance.now() - began) } };
   };
+}
+
+function idleSeconds(): number {
+  return cpus().reduce((sum, { times }) => sum + times.idle, 0) / 1000;
 }
 
 function cpuSeconds({ pids }: System): number {
