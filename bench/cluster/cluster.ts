@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- cluster [--seconds 10 --rounds 3 --warm-up 540 --in-flight 5 --dir /tmp --systems
- * journal,local-file,kafka-default,kafka --only 16k,steady,1k,256k,wide,java,kcat --save FILE --profile]`: the same
+ * journal,local-file,kafka-default,kafka --only 16k,steady,light,1k,256k,wide,java,kcat --save FILE --profile]`: the same
  * Kafka producers write 1 KB records to a three-node cluster on the journal, to three standalone nodes on local-file,
  * and to three Apache Kafka brokers, which sync each batch in `kafka`. `--beside OTHER/bin/robust-server` compares the
  * journal with that of another commit. The method is that of support/comparison.ts.
@@ -43,26 +43,15 @@ interface Outcome {
 interface Workload {
   readonly what: string;
   readonly partitionsEach: number;
+  /** The figure that must level off in the warm-up, if it is not MB/s. */
+  readonly unit?: string;
   run(leaders: readonly Leader[], seconds: number): Promise<Outcome>;
 }
 
 const WORKLOADS: Readonly<Record<string, Workload>> = {
   '16k': { what: 'Batches of 16 KB', partitionsEach: 1, run: batchesOf(16) },
-  steady: {
-    what: '10 MB/s to one partition',
-    partitionsEach: 1,
-    async run([first], seconds) {
-      const before = idleSeconds();
-      const latencies = await produceSteadily(first as Leader, seconds); // there are three leaders, one per broker
-      const figures = {
-        'ms p50': latencies.percentile(50),
-        'ms p99': latencies.percentile(99),
-        // without any, the latency is mostly a wait for a core
-        'idle cores': (idleSeconds() - before) / seconds,
-      };
-      return { bytes: latencies.count * 1000, figures };
-    },
-  },
+  steady: { what: '10 MB/s to one partition', partitionsEach: 1, run: steadily(10_000), unit: 'ms p50' },
+  light: { what: '200 records/s to one partition', partitionsEach: 1, run: steadily(200), unit: 'ms p50' },
   '1k': { what: 'one record per request', partitionsEach: 1, run: batchesOf(1) },
   '256k': { what: 'batches of 256 KB', partitionsEach: 1, run: batchesOf(256) },
   wide: { what: 'requests with a record for each of 32 partitions', partitionsEach: 32, run: batchesOf(1) },
@@ -119,12 +108,26 @@ async function compare(topic: string, work: Workload, method: Method): Promise<v
       return { ...figures, 'CPU s/GB': ((cpuSeconds(system) - before) * 1e9) / bytes };
     });
   });
-  const results = await compareSides(sides, work === WORKLOADS.steady ? 'ms p50' : 'MB/s', method);
+  const results = await compareSides(sides, work.unit ?? 'MB/s', method);
   console.log(reportOf(`${topic}: ${work.what}`, results));
   if (flags.save) saveResult(flags.save, topic, { what: work.what, machine, method, sides: results });
   if (!flags.profile) return;
   for (const [at, [name, { pids }]] of [...systems].entries())
     if (name === 'journal' || name === 'beside') await printProfile(pids, () => sides[at].run(method.seconds));
+}
+
+function steadily(perSecond: number): Workload['run'] {
+  return async ([first], seconds) => {
+    const before = idleSeconds();
+    const latencies = await produceSteadily(first as Leader, seconds, perSecond); // there is a leader on each broker
+    const figures = {
+      'ms p50': latencies.percentile(50),
+      'ms p99': latencies.percentile(99),
+      // without any, the latency is mostly a wait for a core
+      'idle cores': (idleSeconds() - before) / seconds,
+    };
+    return { bytes: latencies.count * 1000, figures };
+  };
 }
 
 function batchesOf(records: number): Workload['run'] {

@@ -62,10 +62,14 @@ export function writeRecords(file: string): Promise<void> {
 }
 
 /**
- * Produces 10 MB/s to one partition, batching the records that accumulate between requests. A record's latency includes
+ * Produces 1 KB records to one partition, batching those that accumulate between requests. A record's latency includes
  * its wait for a free request slot.
  */
-export async function produceSteadily(leader: Leader, seconds: number): Promise<Latencies> {
+export async function produceSteadily(
+  leader: Leader,
+  seconds: number,
+  perSecond = STEADY_RECORDS_PER_SECOND,
+): Promise<Latencies> {
   const wire = await KafkaWire.open(leader.port);
   const latencies = new Latencies();
   const requests: Fields[] = [];
@@ -86,7 +90,7 @@ export async function produceSteadily(leader: Leader, seconds: number): Promise<
     }
     sending--;
   };
-  await paced(STEADY_RECORDS_PER_SECOND, seconds, () => {
+  await paced(perSecond, seconds, () => {
     if (madeAt.push(performance.now()) > 1 || sending === IN_FLIGHT) return;
     const sender = send();
     senders.add(sender);
