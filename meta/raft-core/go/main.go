@@ -19,6 +19,8 @@ var (
 	last raft.Ready
 	in   []byte
 	out  writer
+	// The probed members that have answered a heartbeat since the last tick.
+	answered = map[uint64]bool{}
 )
 
 func main() {}
@@ -83,7 +85,10 @@ func start(id, applied float64, election, heartbeat uint32) int32 {
 }
 
 //go:wasmexport tick
-func tick() { node.Tick() }
+func tick() {
+	clear(answered)
+	node.Tick()
+}
 
 //go:wasmexport campaign
 func campaign() int32 { return code(node.Campaign()) }
@@ -96,12 +101,29 @@ func step() int32 {
 	if err := proto.Unmarshal(in, m); err != nil { // copies what it keeps
 		return code(err)
 	}
+	if repeatsProbe(m) {
+		return 0
+	}
 	err := node.Step(m)
 	// late answers of a member that was removed, and proposals that nobody here forwards, are normal
 	if err == raft.ErrStepPeerNotFound || err == raft.ErrProposalDropped {
 		return 0
 	}
 	return code(err)
+}
+
+// Raft sends a probed member its missing entries again for each answer to a heartbeat. Every read causes a heartbeat,
+// so a member that was paused answers thousands at once. One answer a tick is enough.
+func repeatsProbe(m *pb.Message) (repeats bool) {
+	if m.GetType() != pb.MsgHeartbeatResp {
+		return false
+	}
+	node.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
+		if id == m.GetFrom() && p.State == tracker.StateProbe {
+			repeats, answered[id] = answered[id], true
+		}
+	})
+	return repeats
 }
 
 // Input: entries one after the other. All are proposed or none.

@@ -48,6 +48,9 @@ function settle(...all) {
   }
 }
 
+/** Gets the messages for the member, if it comes before it in the arguments of `settle`. */
+const inFrontOf = ({ id }, step) => ({ id, core: { ready: () => undefined, step } });
+
 it('three members elect a leader, and apply the same entries in the same order', () => {
   const all = [member(1), member(2), member(3)];
   all[1].core.campaign();
@@ -72,6 +75,45 @@ it('three members elect a leader, and apply the same entries in the same order',
   all[0].core.readIndex(Buffer.from('r'));
   settle(...all);
   expect(all[0].reads).toEqual([['r', 3]]);
+});
+
+it('a member that answers many heartbeats at once after a pause is sent the missing entries once', () => {
+  const [leader, follower, paused] = [member(1), member(2), member(3)];
+  leader.core.campaign();
+  settle(leader, follower, paused);
+  leader.core.unreachable(paused.id);
+  leader.core.propose([Buffer.alloc(10_000, 'a')]);
+  settle(leader, follower);
+  // each read sends a heartbeat to every member
+  const queued = [];
+  const socket = inFrontOf(paused, (bytes) => queued.push(bytes));
+  for (let read = 0; read < 100; read++) {
+    leader.core.readIndex(Buffer.from(`${read}`));
+    settle(leader, follower, socket);
+  }
+  for (const bytes of queued.splice(0)) paused.core.step(bytes);
+  settle(socket, paused, leader, follower);
+  expect(queued.filter((bytes) => bytes.length > 10_000).length).toBe(1);
+  for (const bytes of queued) paused.core.step(bytes);
+  settle(paused, leader, follower);
+  expect(paused.applied).toEqual(leader.applied);
+});
+
+it('entries that were lost on the way to a member that is behind are sent again after the next tick', () => {
+  const [leader, follower, behind] = [member(1), member(2), member(3)];
+  leader.core.campaign();
+  settle(leader, follower, behind);
+  leader.core.unreachable(behind.id);
+  leader.core.propose([Buffer.alloc(10_000, 'a')]);
+  const lossy = inFrontOf(behind, (bytes) => bytes.length < 10_000 && behind.core.step(bytes));
+  for (let tick = 1; tick <= 3; tick++) {
+    leader.core.tick();
+    settle(leader, follower, lossy, behind);
+  }
+  expect(behind.applied).toEqual([]);
+  leader.core.tick();
+  settle(leader, follower, behind);
+  expect(behind.applied).toEqual(['a'.repeat(10_000)]);
 });
 
 it('a membership change reports the affected member and the new membership', () => {
