@@ -1,5 +1,6 @@
 import { checkedEngine } from '@robustmq/core/internal/config';
 import { expect, test } from 'vitest';
+import { freePort } from '../../test/support/free-port.ts';
 import { cgroupLimitBytes } from '../src/memory/cgroup-limit.ts';
 import { GarbageLimit } from '../src/memory/garbage-limit.ts';
 import { unregisterPools } from '../src/memory/memory-account.ts';
@@ -124,6 +125,15 @@ test('check warns only if the pools cannot fit', async () => {
   expect(await check()).toMatchObject({ code: 0, error: '' });
   expect((await check('memory.requestBytes=1GiB')).error).toContain('memory.totalBytes is 512 MiB, but the node may');
   expect((await check('defaults.engine=memory')).error).toContain('256 MiB for memory engines');
+});
+
+test("a cluster node's default journal counts in the total like a configured one", async () => {
+  const sets = ['memory.totalBytes=1GiB', `meta.port=${await freePort()}`];
+  const world = { begin: { kind: 'init' } };
+  const configured = await withNode({ sets: [...sets, 'engines.journal.use=journal'], world }, limitsOf);
+  expect(await withNode({ sets, world }, limitsOf)).toEqual(configured);
+  const all = [...SMALL, 'brokers.rocketmq.port=0', 'meta.use=raft'];
+  expect((await command(['check', ...all.flatMap((set) => ['--set', set])])).error).toContain('the node may need');
 });
 
 test('a request above a lowered limit is admitted beside others, one at a time', () => {

@@ -17,13 +17,16 @@ export function configIssues(config: Config): ConfigIssue[] {
   return [...issues, ...more.filter((issue) => !isReported(issue))];
 }
 
-/** The warnings that a node logs when it starts or reloads its configuration. */
-export function configWarnings(config: Config): string[] {
-  return [...checkWarnings(config), ...configIssues(config).map(describeIssue)];
+/**
+ * The warnings that a node logs when it starts or reloads its configuration.
+ * @param planned the configuration that the memory total is divided for
+ */
+export function configWarnings(config: Config, planned: Config = config): string[] {
+  return [...checkWarnings(config, planned), ...configIssues(config).map(describeIssue)];
 }
 
 /** Settings that can work but are probably mistakes: `check` prints them and does not fail. */
-export function checkWarnings(config: Config): string[] {
+export function checkWarnings(config: Config, planned: Config = config): string[] {
   const users = config.access.rules.flatMap(({ user }, index) => {
     const warning = ruleUserWarning(user);
     return warning === undefined ? [] : [issueAt(config, ['access', 'rules', index, 'user'], warning, undefined)];
@@ -31,7 +34,7 @@ export function checkWarnings(config: Config): string[] {
   return [
     ...config.warnings,
     ...[...users, ...tierIssues(config)].map(describeIssue),
-    ...new MemoryPlan(config).warnings(),
+    ...new MemoryPlan(planned).warnings(),
   ];
 }
 

@@ -62,7 +62,7 @@ export async function openDataDirectory(path: string): Promise<DataDirectory> {
     return {
       path,
       metaDir: join(path, 'meta'),
-      raftDir: join(path, 'raft'),
+      raftDir: raftDirOf(path),
       wasPublic,
       engineDir: (instance) => join(path, 'engines', instance),
       release: () => lock.release(),
@@ -186,4 +186,8 @@ async function readIfExists(file: string): Promise<string | undefined> {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw error;
   }
+}
+
+export function raftDirOf(path: string): string {
+  return join(path, 'raft');
 }

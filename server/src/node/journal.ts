@@ -1,5 +1,8 @@
 import type { EngineDefinition } from '@robustmq/core';
 import type { Config, ConfiguredEngine } from '@robustmq/core/config';
+import type { Bootstrap } from '@robustmq/meta';
+import { raftDirOf } from './data-directory.ts';
+import { usesRaft } from './uses-raft.ts';
 
 const NAME = 'journal';
 
@@ -29,4 +32,11 @@ export function withJournal(config: Config, journal: ConfiguredEngine): Config {
     engines: engines.some(({ name }) => name === journal.name) ? engines : [...engines, journal],
     policy: isExplicit ? policy : { ...policy, defaults: { ...policy.defaults, engine: journal.name } },
   };
+}
+
+/** The configuration with the journal that the node will get, for planning its memory before Meta is open. */
+export async function withExpectedJournal(config: Config, begin?: Bootstrap): Promise<Config> {
+  // opening the data directory explains why it cannot be read
+  const isMember = await usesRaft(config, raftDirOf(config.data), begin).catch(() => false);
+  return isMember ? withJournal(config, await journalOf(config)) : config;
 }

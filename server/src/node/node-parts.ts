@@ -75,7 +75,8 @@ export class NodeParts {
   engines: NodeEngines | undefined;
   readonly #startedAt: number;
 
-  constructor(config: Config, world: NodeWorld) {
+  /** @param planned the configuration that the memory total is divided for */
+  constructor(config: Config, world: NodeWorld, planned: Config = config) {
     const { logger } = world;
     const clock = world.clock ?? systemClock;
     this.config = config;
@@ -91,7 +92,7 @@ export class NodeParts {
     this.#startedAt = clock.monotonic();
     this.metrics = new PrometheusMetrics(clock, logger);
     this.metrics.addProcessMetrics();
-    this.memoryPlan = new MemoryPlan(config);
+    this.memoryPlan = new MemoryPlan(planned);
     addMemoryMetrics(this.metrics, this.memoryPlan.totalBytes);
     this.signal = world.signal ?? this.expedite.signal;
     this.steps = new StartSteps({ clock, logger, signal: this.signal, onStep: (what) => (this.readiness.step = what) });

@@ -1,17 +1,11 @@
 import type { SecureContextOptions } from 'node:tls';
 import { type Clock, hasRole, type Logger, NODE_ROLES, type Random, RobustError } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
-import {
-  type Bootstrap,
-  isRaftMember,
-  type LevelMeta,
-  openEtcdMeta,
-  openLevelMeta,
-  openRaftMeta,
-} from '@robustmq/meta';
+import { type Bootstrap, type LevelMeta, openEtcdMeta, openLevelMeta, openRaftMeta } from '@robustmq/meta';
 import { readAndWatchTls } from './cluster-tls.ts';
 import type { DataDirectory } from './data-directory.ts';
 import { configuredNodeId } from './set-aside.ts';
+import { usesRaft } from './uses-raft.ts';
 
 export interface MetaDependencies {
   readonly data: Pick<DataDirectory, 'metaDir' | 'raftDir'>;
@@ -43,7 +37,7 @@ export async function openMeta(config: Config, world: MetaDependencies): Promise
     });
   }
   const { host, port, advertised, addrs = [], tokenFile, seeds } = meta;
-  if (meta.use === 'level' && begin === undefined && addrs.length === 0 && !(await isRaftMember(data.raftDir))) {
+  if (!(await usesRaft(config, data.raftDir, begin))) {
     if (hasRole(config, 'meta') && hasRole(config, 'broker')) return openLevelMeta({ ...rest, dir: data.metaDir });
     throw new RobustError('ROLES_INVALID', `a node with the roles [${roles.join(', ')}] cannot run alone`, {
       hint: 'Omit roles, or make the node part of a cluster: set meta.addrs, or use robust-server cluster init or cluster join HOST:PORT',

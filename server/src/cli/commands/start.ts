@@ -38,6 +38,7 @@ export const start: Command = {
       { startUpJson, startUpText },
       { settleMemory },
       { configWarnings },
+      { withExpectedJournal },
       { killIfFileOperationHangs, killProcess },
     ] = await Promise.all([
       import('../../node/node.ts'),
@@ -46,10 +47,14 @@ export const start: Command = {
       import('../../node/start-up-message.ts'),
       import('../../node/settle-memory.ts'),
       import('../../node/config-issues.ts'),
+      import('../../node/journal.ts'),
       import('../../node/kill-process.ts'),
     ]);
     const logger = createLogger(config.log);
-    for (const warning of configWarnings(config)) logger.warn({}, warning);
+    const logWarnings = async (given: Config): Promise<void> => {
+      for (const warning of configWarnings(given, await withExpectedJournal(given, begin))) logger.warn({}, warning);
+    };
+    await logWarnings(config);
     const guard = guardProcess(logger);
     const node = await startNode(config, { logger, signal: io.signal, begin }).catch((error: unknown) => {
       if (!isStopWhileWaiting(error, config)) throw error;
@@ -65,7 +70,7 @@ export const start: Command = {
         .then(async (now) => {
           const needRestart = (await node.reloadWithEngines?.(now)) ?? node.reload(now);
           logger.setLevel(now.log.level);
-          for (const warning of configWarnings(now)) logger.warn({}, warning);
+          await logWarnings(now);
           logger.info({ file: now.file ?? 'none' }, 'reloaded the configuration');
           if (needRestart.length > 0) logger.warn({ settings: needRestart }, 'some changed settings need a restart');
         })
