@@ -1,9 +1,11 @@
+import { execFile } from 'node:child_process';
 import { promises as dns } from 'node:dns';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { systemClock } from '@robustmq/core';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { EtcdConnection } from '../src/etcd/connection.ts';
@@ -87,4 +89,11 @@ test("a certificate that does not match the endpoint's IP address is rejected", 
   onTestFinished(() => etcd.close());
   const refusal = () => etcd.call('KV/Range', { key: Buffer.from('k') }).catch(({ message }) => message);
   await expect.poll(refusal, { timeout: 20_000 }).toContain("127.0.0.1 is not in the cert's list");
+});
+
+test('a watch can be ended by the continuation of a call that etcd has reset', async () => {
+  // the limit on memory ends a program that spins
+  const program = ['ulimit -d 2000000; exec "$@"', 'sh', process.execPath, 'cancel-after-reset.ts'];
+  const { stdout } = await promisify(execFile)('sh', ['-c', ...program], { cwd: import.meta.dirname });
+  expect(stdout).toBe('Cancelled on client\n');
 });

@@ -1,6 +1,7 @@
 import { type Client, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { type Clock, StorageError, type Timer } from '@robustmq/core';
 import { redactUrl } from '@robustmq/core/internal';
+import { cancelSoon } from '../cancel-soon.ts';
 import type { MetaHealth } from '../level-meta.ts';
 import { type Message, Protobuf } from '../protobuf.ts';
 import type { EtcdAccess } from './access.ts';
@@ -71,7 +72,7 @@ export class EtcdConnection {
     if (signal.aborted || member === undefined) return;
     const { path, write, read } = methodOf<object, WatchResponse>('Watch/Watch');
     const stream = member.makeBidiStreamRequest(path, write, read, metadata);
-    const cancel = (): void => stream.cancel();
+    const cancel = (): void => cancelSoon(stream);
     signal.addEventListener('abort', cancel, { once: true });
     stream.write({ create_request: request });
     try {

@@ -2,6 +2,7 @@ import { createSecureContext, type SecureContextOptions } from 'node:tls';
 import { Client, type ClientUnaryCall, credentials, Metadata } from '@grpc/grpc-js';
 import { type Clock, type Random, type RobustError, StorageError } from '@robustmq/core';
 import { isProof, proofOf, VERSIONS } from '@robustmq/proto';
+import { cancelSoon } from '../cancel-soon.ts';
 import { otherToken } from '../raft/join.ts';
 import { nameOfCluster } from '../raft/member-directory.ts';
 import { type CallName, failureOf, HEADERS, METHODS, type Request, type Response } from './schema.ts';
@@ -67,7 +68,7 @@ export class Channel {
   /** Pending calls fail with NODE_DOWN. */
   close(): void {
     this.#isClosed = true;
-    for (const call of this.#calls) call.cancel();
+    for (const call of this.#calls) cancelSoon(call);
     this.#client.close();
   }
 
