@@ -146,7 +146,7 @@ export class Healer {
       )
         continue;
       await replica.seal(this.#localTarget(row), { term, end });
-      logger.info({ segment: id }, 'restored the local copy of a segment');
+      logger.debug({ segment: id }, 'restored the local copy of a segment');
       return;
     }
   }
