@@ -17,8 +17,15 @@ async function startMembers() {
   });
   for (const id of IDS) await local.start(id, IDS);
   const leaderOf = (id) => local.members.get(id).member.status().leader;
-  while (IDS.some((id) => leaderOf(id) === 0)) await clock.advance(10);
-  await clock.advance(1000);
+  const writes = vi.spyOn(LevelRows.prototype, 'write');
+  // the database writes in real time, so a member would see a hung disk if virtual time ran ahead
+  const step = async () => {
+    await clock.advance(10);
+    await Promise.all(writes.mock.results.map(({ value }) => value));
+  };
+  while (IDS.some((id) => leaderOf(id) === 0)) await step();
+  for (let left = 300; left > 0; left--) await step();
+  writes.mockRestore();
   return { clock, local, leaderOf, clients: IDS.map((id) => local.members.get(id).client) };
 }
 
