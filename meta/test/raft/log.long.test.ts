@@ -108,6 +108,19 @@ it('after a power cut at any moment, completed writes survive and no write is pa
   }
 });
 
+it('a power cut that leaves a whole record without its padding does not damage the record', async () => {
+  const disk = new PowerDisk();
+  const log = await open(disk);
+  log.append(entries(1, 3, 1, 300), hardStateOf(1), true);
+  const expected = stateOf(log);
+  const image = disk.left(ALL_SURVIVE);
+  const [bytes] = image.files.values();
+  bytes.truncate(4096 - 512);
+  const after = new PowerDisk(image);
+  expect(stateOf(await open(after))).toEqual(expected);
+  expect(stateOf(await open(new PowerDisk(after.left(ALL_SURVIVE))))).toEqual(expected);
+});
+
 it('a flipped bit anywhere is either detected or harmless', async () => {
   const disk = new PowerDisk();
   const log = await open(disk);

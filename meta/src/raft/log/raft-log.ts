@@ -274,14 +274,14 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
       else if (this.#nextNumber !== Number.parseInt(name, 10)) throw damagedLog(path, 'something is missing before it');
       const file: LogFile = { path, bytes: 0, zeroedBytes: 0, fd: undefined };
       this.#files.push(file);
-      let last = buffer.subarray(0, 0);
+      let lastAt = 0;
       for (
         let record = readRecord(buffer, 0);
         record?.number === this.#nextNumber;
         record = readRecord(buffer, file.bytes)
       ) {
         const { at, end, hardState, follows, body } = record;
-        last = buffer.subarray(at, end);
+        lastAt = at;
         this.#hardState = hardState;
         this.#nextNumber++;
         this.#add(file, at, end - at, follows, splitFrames(body));
@@ -290,7 +290,7 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
       if (!isTornWrite(buffer, file.bytes)) throw damagedLog(path, `what follows byte ${file.bytes}`);
       // an earlier sync may have failed, leaving data only in the page cache, so rewrite the last record before relying
       // on it
-      await handle.write(last, file.bytes - last.length);
+      await handle.write(buffer.subarray(lastAt, file.bytes), lastAt);
       await handle.truncate(file.bytes);
       await handle.datasync();
     } finally {
