@@ -136,6 +136,15 @@ test("a cluster node's default journal counts in the total like a configured one
   expect((await command(['check', ...all.flatMap((set) => ['--set', set])])).error).toContain('the node may need');
 });
 
+test("check warns that 512 MiB is too little for a member of Raft, but not for a cluster's other nodes", async () => {
+  const check = async (...sets) => {
+    const all = ['memory.totalBytes=512MiB', 'meta.addrs=[127.0.0.1:1]', ...sets];
+    return (await command(['check', ...all.flatMap((set) => ['--set', set])])).error;
+  };
+  expect(await check()).toContain('384 MiB for code and heaps');
+  expect(await check('roles=[broker,journal]')).not.toContain('the node may need');
+});
+
 test('a request above a lowered limit is admitted beside others, one at a time', () => {
   const share = new RequestShare(32, 128);
   expect([20, 100, 8, 1].map((bytes) => share.tryTake(bytes))).toEqual([true, true, false, false]);

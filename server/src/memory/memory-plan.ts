@@ -1,4 +1,5 @@
 import { totalmem } from 'node:os';
+import { hasRole } from '@robustmq/core';
 import type { Config, ConfiguredBroker, ConfiguredEngine, Path } from '@robustmq/core/config';
 import { cgroupLimitBytes } from './cgroup-limit.ts';
 import {
@@ -13,6 +14,8 @@ import {
 const MiB = 1024 * 1024;
 /** For code, threads, heaps and small caches. */
 const RESERVED_BYTES = 256 * MiB;
+/** For a Raft member's thread: its heap, buffers and log cache. */
+const MEMBER_BYTES = 128 * MiB;
 /** The pools' part of the rest. The other part is for connections, topics and garbage. */
 const POOL_FRACTION = 0.5;
 const SCALE_STEP = 1 / 256;
@@ -33,16 +36,18 @@ export class MemoryPlan {
   readonly totalBytes: number | undefined;
   readonly #config: Config;
   readonly #containerBytes: number | undefined;
+  readonly #reservedBytes: number;
   #scale = 1;
 
   /** @param constrainedBytes the cgroup's limit: 0, or more than the machine has, if there is none */
   constructor(config: Config, constrainedBytes: number = cgroupLimitBytes(), machineBytes: number = totalmem()) {
     this.#config = config;
+    this.#reservedBytes = RESERVED_BYTES + (config.meta.use === 'raft' && hasRole(config, 'meta') ? MEMBER_BYTES : 0);
     this.#containerBytes = constrainedBytes > 0 && constrainedBytes < machineBytes ? constrainedBytes : undefined;
     const isSmall = machineBytes > 0 && machineBytes <= SMALL_MACHINE_BYTES;
     this.totalBytes = config.memory.totalBytes ?? this.#containerBytes ?? (isSmall ? machineBytes : undefined);
     if (this.totalBytes === undefined) return;
-    const budget = POOL_FRACTION * (this.totalBytes - RESERVED_BYTES - this.#memoryEngineBytes());
+    const budget = POOL_FRACTION * (this.totalBytes - this.#reservedBytes - this.#memoryEngineBytes());
     const pools = this.#pools();
     while (this.#scale > 0 && this.#sumOf(pools) > budget) this.#scale -= SCALE_STEP;
   }
@@ -77,13 +82,13 @@ export class MemoryPlan {
     if (container !== undefined && total > container)
       return [`memory.totalBytes is ${show(total)}, but the container's limit is ${show(container)}. Lower it`];
     const [pools, records] = [this.#sumOf(this.#pools()), this.#memoryEngineBytes()];
-    const needed = RESERVED_BYTES + pools + records;
+    const needed = this.#reservedBytes + pools + records;
     if (needed <= total) return [];
     const detected = container === undefined ? "the machine's memory" : "the container's limit";
     const source = this.#config.memory.totalBytes === undefined ? detected : 'memory.totalBytes';
     return [
       `${source} is ${show(total)}, but the node may need ${show(needed)}: ${show(pools)} for pools, ` +
-        `${records > 0 ? `${show(records)} for memory engines, ` : ''}${show(RESERVED_BYTES)} for code and heaps. ` +
+        `${records > 0 ? `${show(records)} for memory engines, ` : ''}${show(this.#reservedBytes)} for code and heaps. ` +
         'Give it more memory, or lower the limits that are set explicitly',
     ];
   }

@@ -34,9 +34,10 @@ export function withJournal(config: Config, journal: ConfiguredEngine): Config {
   };
 }
 
-/** The configuration with the journal that the node will get, for planning its memory before Meta is open. */
-export async function withExpectedJournal(config: Config, begin?: Bootstrap): Promise<Config> {
+/** The configuration with the Meta and the journal that the node will get, for planning its memory before it starts. */
+export async function plannedConfig(config: Config, begin?: Bootstrap): Promise<Config> {
   // opening the data directory explains why it cannot be read
   const isMember = await usesRaft(config, raftDirOf(config.data), begin).catch(() => false);
-  return isMember ? withJournal(config, await journalOf(config)) : config;
+  if (!isMember) return config;
+  return withJournal({ ...config, meta: { ...config.meta, use: 'raft' } }, await journalOf(config));
 }

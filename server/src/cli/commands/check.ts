@@ -17,9 +17,9 @@ export const check: Command = {
     const [first, ...rest] = [...issues, ...(await unusableFiles(config, issues))];
     if (first !== undefined) throw new ConfigError([first, ...rest]);
     const { clashWarnings } = await import('../../plugins/name-clashes.ts');
-    const { withExpectedJournal } = await import('../../node/journal.ts');
+    const { plannedConfig } = await import('../../node/journal.ts');
     const warnings = [
-      ...checkWarnings(config, await withExpectedJournal(config)),
+      ...checkWarnings(config, await plannedConfig(config)),
       ...clashWarnings(config),
       ...joinWarnings(config),
       ...securityWarnings(config).map(problemText),

@@ -38,7 +38,7 @@ export const start: Command = {
       { startUpJson, startUpText },
       { settleMemory },
       { configWarnings },
-      { withExpectedJournal },
+      { plannedConfig },
       { killIfFileOperationHangs, killProcess },
     ] = await Promise.all([
       import('../../node/node.ts'),
@@ -52,7 +52,7 @@ export const start: Command = {
     ]);
     const logger = createLogger(config.log);
     const logWarnings = async (given: Config): Promise<void> => {
-      for (const warning of configWarnings(given, await withExpectedJournal(given, begin))) logger.warn({}, warning);
+      for (const warning of configWarnings(given, await plannedConfig(given, begin))) logger.warn({}, warning);
     };
     await logWarnings(config);
     const guard = guardProcess(logger);
