@@ -1,9 +1,9 @@
 /**
  * `npm run bench -- cluster [--seconds 10 --rounds 3 --warm-up 540 --in-flight 5 --dir /tmp --systems
- * journal,local-file,kafka-default,kafka --only 16k,steady,light,1k,256k,wide,java,kcat --save FILE --profile]`: the same
- * Kafka producers write 1 KB records to a three-node cluster on the journal, to three standalone nodes on local-file,
- * and to three Apache Kafka brokers, which sync each batch in `kafka`. `--beside OTHER/bin/robust-server` compares the
- * journal with that of another commit. The method is that of support/comparison.ts.
+ * journal,local-file,kafka-default,kafka --only 16k,steady,light,1k,256k,wide,java,kcat --save FILE --profile]`: the
+ * same Kafka producers write 1 KB records to a three-node cluster on the journal, to three standalone nodes on
+ * local-file, and to three Apache Kafka brokers, which sync each batch in `kafka`. `--beside OTHER/bin/robust-server`
+ * compares the journal with that of another commit. The method is that of support/comparison.ts.
  */
 import { mkdtempDisposable } from 'node:fs/promises';
 import { cpus, tmpdir } from 'node:os';
