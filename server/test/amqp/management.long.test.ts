@@ -166,3 +166,11 @@ test("queues, exchanges, bindings and messages are managed with RabbitMQ's reque
     expect((await http(node, `DELETE connections/${encodeURIComponent(name)}`)).status).toBe(204);
     expect((await closed).code).toBe(320);
   }));
+
+test('skipped entries are listed in the order of the file, however long each took to refuse', () =>
+  withNode({ sets }, async (node) => {
+    // guest is refused after a read from Meta, and * at once
+    const permissions = ['guest', '*'].map((user) => ({ user, vhost: '/', configure: '', write: '', read: '' }));
+    const { json } = await http(node, 'POST definitions', { permissions });
+    expect(json.skipped.map(({ name }) => name)).toEqual(['guest', '*']);
+  }));

@@ -60,6 +60,8 @@ export class Import {
   readonly #budget: TimeBudget;
   readonly #separateQueues: string[] = [];
   readonly #notReplaced: string[] = [];
+  /** For each item of the section that is being imported. */
+  readonly #skipped = new Map<Json, ImportReport['skipped']>();
   readonly #report: ImportReport = { imported: {}, skipped: [] };
 
   constructor(call: Call, file: Json) {
@@ -242,12 +244,13 @@ export class Import {
 
   async #importSection(section: string, importItem: (item: Json) => Promise<void>): Promise<void> {
     const concurrency = { bindings: BINDING_CONCURRENCY, policies: POLICY_CONCURRENCY }[section];
-    const taken = await mapInBatches(
-      this.#call,
-      this.#items(section),
-      (item) => this.#tryImport(section, item, () => importItem(item)),
-      concurrency,
-    );
+    const items = this.#items(section);
+    const tryImport = (item: Json): Promise<boolean> => this.#tryImport(section, item, () => importItem(item));
+    // items finish in any order, but are reported in the file's
+    for (const item of items) this.#skipped.set(item, []);
+    const taken = await mapInBatches(this.#call, items, tryImport, concurrency);
+    for (const item of items) this.#report.skipped.push(...(this.#skipped.get(item) ?? []));
+    this.#skipped.clear();
     this.#report.imported[section] = taken.filter(Boolean).length;
   }
 
@@ -280,8 +283,10 @@ export class Import {
     if (names.length > 0) this.#skip(section, item, `imported, but these ${what} have no effect: ${names.join(', ')}`);
   }
 
-  #skip(section: string, { vhost, name, user, source, destination }: Json, reason: string): void {
+  #skip(section: string, item: Json, reason: string): void {
+    const { vhost, name, user, source, destination } = item;
+    const skipped = this.#skipped.get(item) ?? this.#report.skipped;
     const what = name ?? user ?? (source === undefined ? '' : `${source} -> ${destination}`);
-    this.#report.skipped.push({ section, ...(typeof vhost === 'string' && { vhost }), name: String(what), reason });
+    skipped.push({ section, ...(typeof vhost === 'string' && { vhost }), name: String(what), reason });
   }
 }

@@ -39,8 +39,8 @@ export class Overwritten {
 
   report(): Overwrites {
     return {
-      ...(this.newUsers.size > 0 && { createdUsers: [...this.newUsers.keys()] }),
-      ...(this.#passwords.length > 0 && { replacedPasswords: this.#passwords }),
+      ...(this.newUsers.size > 0 && { createdUsers: [...this.newUsers.keys()].sort() }),
+      ...(this.#passwords.length > 0 && { replacedPasswords: this.#passwords.toSorted() }),
       ...(this.#permissions.length > 0 && { widenedPermissions: this.#permissions }),
     };
   }
