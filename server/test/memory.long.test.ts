@@ -145,6 +145,15 @@ test("check warns that 512 MiB is too little for a member of Raft, but not for a
   expect(await check('roles=[broker,journal]')).not.toContain('the node may need');
 });
 
+test("cost counts a Raft member's thread in the memory total, which limits the size of table files", async () => {
+  const puts = async (...sets) => {
+    const all = ['memory.totalBytes=1500MiB', 'meta.addrs=[127.0.0.1:1]', 'defaults.table.to=directory', ...sets];
+    const { out } = await command(['cost', '--load', '10MB/s', '--json', ...all.flatMap((set) => ['--set', set])]);
+    return JSON.parse(out).table.putsPerHour;
+  };
+  expect(await puts()).toBe(await puts('meta.use=raft'));
+});
+
 test('a request above a lowered limit is admitted beside others, one at a time', () => {
   const share = new RequestShare(32, 128);
   expect([20, 100, 8, 1].map((bytes) => share.tryTake(bytes))).toEqual([true, true, false, false]);

@@ -5,7 +5,6 @@ import { findUnusableSettings, resolveSettings, unreachedTierWarnings } from '@r
 import { findUnexpandedSecrets } from '@robustmq/core/internal/config';
 import { ruleProblem } from '../features/access/rule-problem.ts';
 import { ruleUserWarning } from '../features/access/rule-user.ts';
-import { MemoryPlan } from '../memory/memory-plan.ts';
 import { createsBridge, isAmqp } from './broker-order.ts';
 
 export function configIssues(config: Config): ConfigIssue[] {
@@ -17,25 +16,18 @@ export function configIssues(config: Config): ConfigIssue[] {
   return [...issues, ...more.filter((issue) => !isReported(issue))];
 }
 
-/**
- * The warnings that a node logs when it starts or reloads its configuration.
- * @param planned the configuration that the memory total is divided for
- */
-export function configWarnings(config: Config, planned: Config = config): string[] {
-  return [...checkWarnings(config, planned), ...configIssues(config).map(describeIssue)];
+/** The warnings that a node logs when it starts or reloads its configuration, besides those of its memory plan. */
+export function configWarnings(config: Config): string[] {
+  return [...checkWarnings(config), ...configIssues(config).map(describeIssue)];
 }
 
 /** Settings that can work but are probably mistakes: `check` prints them and does not fail. */
-export function checkWarnings(config: Config, planned: Config = config): string[] {
+export function checkWarnings(config: Config): string[] {
   const users = config.access.rules.flatMap(({ user }, index) => {
     const warning = ruleUserWarning(user);
     return warning === undefined ? [] : [issueAt(config, ['access', 'rules', index, 'user'], warning, undefined)];
   });
-  return [
-    ...config.warnings,
-    ...[...users, ...tierIssues(config)].map(describeIssue),
-    ...new MemoryPlan(planned).warnings(),
-  ];
+  return [...config.warnings, ...[...users, ...tierIssues(config)].map(describeIssue)];
 }
 
 /** A warning about the defaults is not repeated for each rule that inherits them. */

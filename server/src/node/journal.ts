@@ -1,8 +1,5 @@
 import type { EngineDefinition } from '@robustmq/core';
 import type { Config, ConfiguredEngine } from '@robustmq/core/config';
-import type { Bootstrap } from '@robustmq/meta';
-import { raftDirOf } from './data-directory.ts';
-import { usesRaft } from './uses-raft.ts';
 
 const NAME = 'journal';
 
@@ -32,12 +29,4 @@ export function withJournal(config: Config, journal: ConfiguredEngine): Config {
     engines: engines.some(({ name }) => name === journal.name) ? engines : [...engines, journal],
     policy: isExplicit ? policy : { ...policy, defaults: { ...policy.defaults, engine: journal.name } },
   };
-}
-
-/** The configuration with the Meta and the journal that the node will get, for planning its memory before it starts. */
-export async function plannedConfig(config: Config, begin?: Bootstrap): Promise<Config> {
-  // opening the data directory explains why it cannot be read
-  const isMember = await usesRaft(config, raftDirOf(config.data), begin).catch(() => false);
-  if (!isMember) return config;
-  return withJournal({ ...config, meta: { ...config.meta, use: 'raft' } }, await journalOf(config));
 }

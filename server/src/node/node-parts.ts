@@ -75,8 +75,7 @@ export class NodeParts {
   engines: NodeEngines | undefined;
   readonly #startedAt: number;
 
-  /** @param planned the configuration that the memory total is divided for */
-  constructor(config: Config, world: NodeWorld, planned: Config = config) {
+  constructor(config: Config, world: NodeWorld, memoryPlan: MemoryPlan = new MemoryPlan(config)) {
     const { logger } = world;
     const clock = world.clock ?? systemClock;
     this.config = config;
@@ -92,7 +91,7 @@ export class NodeParts {
     this.#startedAt = clock.monotonic();
     this.metrics = new PrometheusMetrics(clock, logger);
     this.metrics.addProcessMetrics();
-    this.memoryPlan = new MemoryPlan(planned);
+    this.memoryPlan = memoryPlan;
     addMemoryMetrics(this.metrics, this.memoryPlan.totalBytes);
     this.signal = world.signal ?? this.expedite.signal;
     this.steps = new StartSteps({ clock, logger, signal: this.signal, onStep: (what) => (this.readiness.step = what) });

@@ -8,8 +8,9 @@ import { nodeFeatures } from '../features/registry.ts';
 import { clashWarnings, withOwners } from '../plugins/name-clashes.ts';
 import { fatalIssues } from './config-issues.ts';
 import { handOverShards } from './hand-over.ts';
-import { journalOf, plannedConfig, withJournal } from './journal.ts';
+import { journalOf, withJournal } from './journal.ts';
 import { createLogger } from './logger.ts';
+import { memoryPlanOf } from './memory-plan-of.ts';
 import { NodeParts, type NodeWorld } from './node-parts.ts';
 import { once } from './once.ts';
 import { reload } from './reload.ts';
@@ -33,7 +34,7 @@ export async function startNode(
   world: NodeWorld = { logger: createLogger(config.log) },
 ): Promise<RunningNode> {
   failOn(fatalIssues(config));
-  const parts = new NodeParts(config, world, await plannedConfig(config, world.begin));
+  const parts = new NodeParts(config, world, await memoryPlanOf(config, world.begin));
   const { signal, expedite, shutdown } = parts;
   const abortPendingWork = (): void => expedite.abort();
   signal.addEventListener('abort', abortPendingWork, { once: true });

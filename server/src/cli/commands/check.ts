@@ -17,9 +17,10 @@ export const check: Command = {
     const [first, ...rest] = [...issues, ...(await unusableFiles(config, issues))];
     if (first !== undefined) throw new ConfigError([first, ...rest]);
     const { clashWarnings } = await import('../../plugins/name-clashes.ts');
-    const { plannedConfig } = await import('../../node/journal.ts');
+    const { memoryPlanOf } = await import('../../node/memory-plan-of.ts');
     const warnings = [
-      ...checkWarnings(config, await plannedConfig(config)),
+      ...checkWarnings(config),
+      ...(await memoryPlanOf(config)).warnings(),
       ...clashWarnings(config),
       ...joinWarnings(config),
       ...securityWarnings(config).map(problemText),

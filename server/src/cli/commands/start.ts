@@ -38,7 +38,7 @@ export const start: Command = {
       { startUpJson, startUpText },
       { settleMemory },
       { configWarnings },
-      { plannedConfig },
+      { memoryPlanOf },
       { killIfFileOperationHangs, killProcess },
     ] = await Promise.all([
       import('../../node/node.ts'),
@@ -47,12 +47,13 @@ export const start: Command = {
       import('../../node/start-up-message.ts'),
       import('../../node/settle-memory.ts'),
       import('../../node/config-issues.ts'),
-      import('../../node/journal.ts'),
+      import('../../node/memory-plan-of.ts'),
       import('../../node/kill-process.ts'),
     ]);
     const logger = createLogger(config.log);
     const logWarnings = async (given: Config): Promise<void> => {
-      for (const warning of configWarnings(given, await plannedConfig(given, begin))) logger.warn({}, warning);
+      const plan = await memoryPlanOf(given, begin);
+      for (const warning of [...configWarnings(given), ...plan.warnings()]) logger.warn({}, warning);
     };
     await logWarnings(config);
     const guard = guardProcess(logger);

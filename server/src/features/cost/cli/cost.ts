@@ -13,9 +13,9 @@ import {
 import { configure } from '../../../cli/configure.ts';
 import { usage } from '../../../cli/parse.ts';
 import { table } from '../../../cli/table.ts';
-import { MemoryPlan } from '../../../memory/memory-plan.ts';
 import { TABLES } from '../../../memory/pool-settings.ts';
 import { journalOf, withJournal } from '../../../node/journal.ts';
+import { memoryPlanOf } from '../../../node/memory-plan-of.ts';
 import { type BackupCost, forecastBackup } from '../../snapshots/backup-cost.ts';
 import { forecastTable, type TableForecast } from '../../tables/table-cost.ts';
 import { SETTING_FLAGS, settingsOf } from '../../topics/cli/setting-flags.ts';
@@ -152,7 +152,7 @@ async function printForecast(call: Call): Promise<number> {
   const policy = await forecastPolicy(forecasterOf(config.engines, systemClock), settings, withTrims);
   const tiered = tieredForecast(name, policy);
   printWarnings(call, [...new Set([...policy.warnings, ...priceCaveats(config.engines)])]);
-  const memoryBytes = new MemoryPlan(config).sectionBytes(TABLES);
+  const memoryBytes = (await memoryPlanOf(config)).sectionBytes(TABLES);
   const tables = forecastTable(config.engines, settings, { ...load, tables: load.topics, memoryBytes });
   const comparison = await compare(call, config, { settings, load, readers });
   const backup = forecastBackup(config, settings, policy, load);
