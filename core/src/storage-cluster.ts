@@ -142,11 +142,12 @@ export class StorageCluster {
     return health !== undefined && (health.isStale || health.isCutOff);
   }
 
-  async announce(listeners: readonly Listener[]): Promise<void> {
+  async announce(listeners: readonly Listener[], mappedTopics?: ReadonlyMap<string, number>): Promise<void> {
     await this.member?.announce(
       Object.fromEntries(
         listeners.map(({ setting, host, port, advertised }) => [setting, advertised ?? { host, port }]),
       ),
+      [...(mappedTopics ?? [])],
     );
   }
 }

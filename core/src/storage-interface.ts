@@ -1,4 +1,4 @@
-import type { Shard, ShardOffsets, StorageAdapter, Topic } from './adapter.ts';
+import type { Shard, ShardOffsets, StorageAdapter, Topic, TopicOverrides } from './adapter.ts';
 import type { ArchiveStatus } from './archive/status.ts';
 import type { Listener } from './broker.ts';
 import type { ClusterOperator } from './cluster/operator.ts';
@@ -8,7 +8,7 @@ import type { LayoutQuery, LayoutReport } from './layout/report.ts';
 import type { PauseRequest, PauseResponse } from './snapshot/pause.ts';
 import type { Appended, EngineInstance, StorageStatus } from './storage-options.ts';
 import type { Holds } from './topics/hold.ts';
-import type { TopicPolicy } from './topics/policy.ts';
+import type { TopicPolicy, TopicRule } from './topics/policy.ts';
 
 /** A node's storage: the adapter that brokers use, and the operations that only the server calls. */
 export interface Storage extends StorageAdapter, Peer {
@@ -74,6 +74,12 @@ export interface Storage extends StorageAdapter, Peer {
 /** The storage as this repository's packages hold it. It has no optional members, and may change in any release. */
 export interface InternalStorage extends Required<Storage> {
   readonly holds: Holds;
+  /** Also publishes the topics of this node's MQTT broker, each with the shards that its mappings ask for, or 0. */
+  announce(listeners: readonly Listener[], mappedTopics?: ReadonlyMap<string, number>): Promise<void>;
+  /** What a node has announced for the topic. */
+  mappedShards(name: string): number | undefined;
+  /** The rule that applies to a topic with this name and these annotations, whether or not it exists. */
+  topicRule(name: string, annotations?: TopicOverrides['annotations']): TopicRule | undefined;
   /** Call this right after adding an instance to `StorageOptions.engines`, or removing one from it. */
   enginesChanged(added?: EngineInstance): void;
   /** Waits briefly until this node has learned that all nodes have the instance, so that it accepts topics on it. */

@@ -63,9 +63,10 @@ import { LossAcceptance } from './topics/accept-losses.ts';
 import { TopicChanges, unknownTopic } from './topics/changes.ts';
 import { droppedBytes } from './topics/dropped-segments.ts';
 import { type DeleteOptions, Holds } from './topics/hold.ts';
-import type { TopicPolicy } from './topics/policy.ts';
+import type { TopicPolicy, TopicRule } from './topics/policy.ts';
 import { withEngines } from './topics/policy-risks.ts';
 import { ProducerIds } from './topics/producer-ids.ts';
+import { ruleOf } from './topics/settings.ts';
 import { shardLimitWarnings } from './topics/shard-limit.ts';
 import { StoredBytes } from './topics/stored.ts';
 import { TopicTable } from './topics/table.ts';
@@ -386,6 +387,15 @@ class NodeStorage implements InternalStorage {
     return { settings: this.#table.policy.defaults, autoCreate: this.#table.policy.autoCreate };
   }
 
+  topicRule(name: string, annotations: TopicOverrides['annotations'] = {}): TopicRule | undefined {
+    return ruleOf(name, { annotations }, this.#table.policy.rules);
+  }
+
+  mappedShards(name: string): number | undefined {
+    const rows = [...(this.#environment.cluster?.nodes() ?? [])].filter(([, { state }]) => state !== 'removed');
+    return rows.flatMap(([, row]) => row.mappedTopics?.find(([topic]) => topic === name)?.[1] ?? [])[0];
+  }
+
   watch(signal: AbortSignal): AsyncGenerator<TopicEvent> {
     return topicEvents(this.#table, signal, this.#stopping.signal);
   }
@@ -536,8 +546,8 @@ class NodeStorage implements InternalStorage {
     await requireFeature(this.#environment, feature, options);
   }
 
-  announce(listeners: readonly Listener[]): Promise<void> {
-    return this.#cluster.announce(listeners);
+  announce(listeners: readonly Listener[], mappedTopics?: ReadonlyMap<string, number>): Promise<void> {
+    return this.#cluster.announce(listeners, mappedTopics);
   }
 
   moveShard(topic: Topic, index: number, to: number, options?: MoveOptions): Promise<void> {

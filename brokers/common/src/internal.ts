@@ -14,7 +14,6 @@ export {
   type TopicPermission,
   UserPermissions,
 } from './access/amqp/user-permissions.ts';
-export { autoCreateTopic, reportAutoCreated } from './access/created-topics.ts';
 export { identify } from './access/identify.ts';
 export { lruSet } from './access/lru-set.ts';
 export { compileNamePattern, type NamePattern, patternFor } from './access/name-pattern.ts';
@@ -98,18 +97,33 @@ export { openWhenUsed } from './state/open-when-used.ts';
 export { checkedCodec, keyOf, SEPARATOR, unknownRecord } from './state/record-format.ts';
 export { validateRecord } from './state/target.ts';
 export { VALUE_CODEC, valueService } from './state/values.ts';
+export {
+  configurationOf,
+  isReservedTopic,
+  reserveTopics,
+} from './topics/configured-topics.ts';
+export { autoCreateTopic, createTopicFor, reportAutoCreated, type TopicRequest } from './topics/create-topic.ts';
 export { followTopics } from './topics/follow-topics.ts';
 export { intakeRefusal } from './topics/intake-topic.ts';
 export { mayNameTopic, swapSeparators } from './topics/mqtt-names.ts';
 export {
   CatchAllNames,
-  createdBy,
   LEAVES_NAME,
   leavesMqttName,
   leavesMqttPublishers,
   MAX_SEPARATE_NAME_LENGTH,
   mayReadAndWrite,
+  nameClaimOf,
 } from './topics/name-claims.ts';
 export { MAX_PRIORITY_ANNOTATION, priorityShardOf } from './topics/priority-shard.ts';
-export { isReservedTopic, reserveTopics } from './topics/reserved-topics.ts';
+export {
+  CREATED_FOR_ANNOTATION,
+  endsWithQueue,
+  isWorkQueueTopic,
+  repairFlags,
+  SHARED_TOPIC,
+  SUSPENSION_ANNOTATION,
+  TEMPORARY_ANNOTATION,
+  withSharing,
+} from './topics/queue-topics.ts';
 export { waitForTopic } from './topics/wait-for-topic.ts';

@@ -268,12 +268,14 @@ export class MqttBroker implements Broker {
   static async open(ctx: BrokerContext<MqttSettings>): Promise<MqttBroker> {
     const { config, storage, clock, logger, metrics } = ctx;
     const mapping = new TopicMapping(config.mappings, config.catchAll);
-    reserveTopics(ctx.storage, [mapping.catchAll, ...mapping.rules.map(({ topic }) => topic)]);
-    servicesOf(storage).set(CatchAllNames, catchAllNames(ctx, mapping));
+    reserveTopics(storage, mapping);
+    const names = catchAllNames(ctx, mapping);
+    servicesOf(storage).set(CatchAllNames, names);
     const cluster = ctx.nodes && { nodes: ctx.nodes, broker: ctx.instance };
     const expired = (): void => void broker.#feed.expired.value++;
     const retained = new Retained({ storage, mapping, clock, logger, metrics, cluster, expired });
     const broker: MqttBroker = new MqttBroker(ctx, mapping, retained);
+    names.subscribed = (wanted) => broker.#services.sessions.subscribedNames(wanted);
     try {
       ctx.authenticator?.onChange(() => void broker.#recheckPermissions());
       await broker.#bridges.start(broker.#services);

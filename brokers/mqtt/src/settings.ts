@@ -170,7 +170,7 @@ export const settingsSchema: JsonSchema = {
             pattern: '^[A-Za-z0-9._-]{1,249}$',
             description: 'Topic that stores the matching messages.',
           },
-          shards: { type: 'integer', minimum: 1, description: 'Shards of the topic when it is created by this rule.' },
+          shards: { type: 'integer', minimum: 1, description: 'Shards of the topic, whichever client creates it.' },
           template: {
             type: 'string',
             description:

@@ -72,6 +72,7 @@ export class Member {
   /** A commit guard that fails if this node's row has changed since the current session wrote it. */
   #guard: MetaGuard = { key: '', revision: 0 };
   #listeners: NodeRow['listeners'];
+  #mappedTopics: NodeRow['mappedTopics'];
   #heartbeatCount = 0;
   /** The node row as this process last wrote it. */
   #row: NodeRow | undefined;
@@ -136,8 +137,12 @@ export class Member {
   }
 
   /** Publishes the addresses at which clients reach this node. */
-  async announce(listeners: NonNullable<NodeRow['listeners']>): Promise<void> {
+  async announce(
+    listeners: NonNullable<NodeRow['listeners']>,
+    mappedTopics: NodeRow['mappedTopics'] = [],
+  ): Promise<void> {
     this.#listeners = listeners;
+    this.#mappedTopics = mappedTopics;
     await this.#register();
   }
 
@@ -272,7 +277,11 @@ export class Member {
         ...(this.#options.version !== undefined && { version: this.#options.version }),
         ...(this.#options.commit !== undefined && { commit: this.#options.commit }),
         ...(this.#listeners !== undefined && { listeners: this.#listeners }),
-        ...persistentFieldsOf({ ...row, failures: this.#failuresAfter(row) }),
+        ...persistentFieldsOf({
+          ...row,
+          failures: this.#failuresAfter(row),
+          ...(this.#mappedTopics && { mappedTopics: this.#mappedTopics }),
+        }),
         ...(row === undefined && mayBeReplacement(this.#options) && { restoring: true }),
         ...(isDraining && { draining: true }),
         ...(impairment !== undefined && { impaired: impairment, unwritable: true }),
@@ -329,11 +338,17 @@ function mayBeReplacement({ cluster, traits = {} }: MemberOptions): boolean {
 }
 
 /** The fields of a node's row that survive restarts. */
-function persistentFieldsOf({ decommissioning, restoring, failures = 0 }: Partial<NodeRow>): Partial<NodeRow> {
+function persistentFieldsOf({
+  decommissioning,
+  restoring,
+  failures = 0,
+  mappedTopics = [],
+}: Partial<NodeRow>): Partial<NodeRow> {
   return {
     ...(decommissioning === true && { decommissioning }),
     ...(restoring === true && { restoring }),
     ...(failures > 0 && { failures }),
+    ...(mappedTopics.length > 0 && { mappedTopics }),
   };
 }
 

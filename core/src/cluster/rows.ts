@@ -72,6 +72,8 @@ export interface NodeRow extends NodeTraits {
   readonly instances?: readonly string[];
   /** The addresses at which clients reach it, keyed by the listener's setting. */
   readonly listeners?: ClusterNode['listeners'];
+  /** The topics that its MQTT broker is configured to use, each with the shards that its mappings ask for, or 0. */
+  readonly mappedTopics?: readonly (readonly [topic: string, shards: number])[];
 }
 
 /** See {@link NodeRow.unconfirmedSuccessor}. */

@@ -148,8 +148,10 @@ export class TopicChanges {
         { key: liveKey(row.id), value: new Uint8Array(0) },
       ],
     });
-    if (!result.ok) throw new StorageError('TOPIC_EXISTS', `topic ${name} exists already`);
-    return this.#table.put(row, result.revision);
+    if (result.ok) return this.#table.put(row, result.revision);
+    // the caller may want to use the topic, and the watch may not have delivered it yet
+    await this.#load(name);
+    throw new StorageError('TOPIC_EXISTS', `topic ${name} exists already`);
   }
 
   #checkShardLimit(name: string, added: number): void {
@@ -176,7 +178,7 @@ export class TopicChanges {
       return await created;
     } catch (error) {
       if (!isStorageError(error, 'TOPIC_EXISTS')) throw error;
-      const topic = await this.#load(name);
+      const topic = this.#table.get(name)?.topic;
       if (topic === undefined) throw error;
       return topic;
     }

@@ -1,6 +1,8 @@
 /** The last steps of a node's startup: the services that brokers share, and the brokers. */
 
 import { DelayedMessages, Queues, type Schemas } from '@robustmq/broker-common';
+import { reserveTopics } from '@robustmq/broker-common/internal';
+import type { MqttSettings } from '@robustmq/broker-mqtt';
 import type { Listener } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import { clientPorts, type InternalStorage, scopedMeta } from '@robustmq/core/internal';
@@ -25,6 +27,8 @@ export interface BrokerParts extends NodeContext, Pick<LocalParts, 'memory' | 'a
 export async function startBrokers(parts: NodeParts, given: BrokerParts): Promise<void> {
   const { node, common, memory, access, storage, schemas } = given;
   const authorizer = reportingAuthorizer(access);
+  // before anything can create a topic: another broker may accept clients while MQTT is still opening
+  const mappedTopics = reserveMappedTopics(parts.config, storage);
   const later = startServices(parts, given, authorizer);
   const { config, logger, readiness, steps, shutdown, brokers, links } = parts;
   const quorum = serveQuorum(parts, common.meta);
@@ -57,7 +61,10 @@ export async function startBrokers(parts: NodeParts, given: BrokerParts): Promis
   }
   for (const warning of parts.routes.clashWarnings()) logger.warn({}, warning);
   await steps.run('the other nodes', () =>
-    storage.announce(parts.listeners().filter(({ setting }) => setting !== 'admin.port' && setting !== 'meta.port')),
+    storage.announce(
+      parts.listeners().filter(({ setting }) => setting !== 'admin.port' && setting !== 'meta.port'),
+      mappedTopics,
+    ),
   );
   const warnings = securityWarnings(config, { listeners: parts.listeners(), ofPlugIns });
   if (links === undefined) warnings.push(...standaloneWarnings(config));
@@ -65,6 +72,14 @@ export async function startBrokers(parts: NodeParts, given: BrokerParts): Promis
   const all = (): Problem[] => (hasAmqp ? warnings : [...warnings, ...unservedQueueWarnings(storage)]);
   for (const warning of all()) logger.warn({}, problemText(warning));
   readiness.warningSources.push(all);
+}
+
+function reserveMappedTopics({ brokers }: Config, storage: InternalStorage): ReadonlyMap<string, number> | undefined {
+  return brokers
+    .filter((broker) => broker.definition.name === 'mqtt' && isBuiltIn(broker))
+    .map(({ config }) => config as unknown as MqttSettings) // validated by the broker's schema
+    .map(({ catchAll, mappings }) => reserveTopics(storage, { catchAll, rules: mappings }))
+    .at(-1);
 }
 
 /** Only the AMQP broker can enforce a queue's priorities and `reject-publish`, so without it writes are refused. */

@@ -201,7 +201,7 @@ describe('dead letters that reach a separate topic before its queue is declared'
       },
     ));
 
-  test('are delivered after a restore from the archive, and never by a stream that would miss a shard', () =>
+  test('are delivered after a restore from the archive', () =>
     withNode({ sets }, async (node) => {
       const app = await appOn(node);
       await app.assertQueue('orders');
@@ -212,10 +212,6 @@ describe('dead letters that reach a separate topic before its queue is declared'
       await node.storage.createTopic('amqp-.failed', { overrides: { annotations, shards: 2 } });
       await reject(app, 'restored');
       await lettersIn(node, 'amqp-.failed').toHaveLength(1);
-      const asStream = (await app.plain())
-        .on('error', () => {})
-        .assertQueue('failed', { arguments: { 'x-queue-type': 'stream' } });
-      await expect(asStream).rejects.toThrow(/406.*2 shards/);
       await app.assertQueue('failed');
       await nextIn(app, 'failed').toBe('restored');
     }));

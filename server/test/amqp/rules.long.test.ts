@@ -87,7 +87,7 @@ test('a queue that would change how an existing topic treats its records needs a
     expect((await command(['topic', 'describe', 'events'], { node })).out).toContain("the AMQP queue 'events'");
   }));
 
-test('a topic that was never used or configured takes the retention of a queue, until the queue is deleted', () =>
+test('a queue on a topic that was never used or configured needs no alter-configs, and changes no retention', () =>
   withNode({ sets }, async (node) => {
     await http(node, 'PUT v1/users/app', { role: 'write', password: PASSWORD });
     for (const name of ['unused', 'used']) await http(node, 'POST v1/topics', { name });
@@ -96,9 +96,8 @@ test('a topic that was never used or configured takes the retention of a queue, 
     const before = await retention();
     const app = await channelOn(node, { user: 'app' });
     await app.assertQueue('unused');
-    expect(await retention()).toEqual({ ms: -1, bytes: -1 });
+    expect(await retention()).toEqual(before);
     await (await channelOn(node)).deleteQueue('unused');
-    await expect.poll(retention).toEqual(before);
     await app.assertQueue('unused', { arguments: { 'x-queue-type': 'stream', 'x-max-age': '1s' } });
     expect(await retention()).toEqual(before);
     await expect(app.assertQueue('used')).rejects.toThrow(/403.*needs alter-configs/);

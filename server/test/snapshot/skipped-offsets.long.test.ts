@@ -4,6 +4,7 @@ import amqp from 'amqplib';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connectKafka } from '../../../test/access/kafka-client.ts';
 import { messagesOf, RemotingWire } from '../../../test/support/remoting-wire.ts';
+import { channelOn, http, PASSWORD } from '../amqp/clients.ts';
 import { command, portOf, urlOf } from '../node-fixture.ts';
 import { append, recordsOf, Site } from './site.ts';
 
@@ -92,8 +93,10 @@ test('a delayed message never gets the id of one that was scheduled after the cu
   await expect.poll(async () => (await recordsOf(node, 'jobs')).at(-1)).toMatch(/due$/);
 });
 
-test('a queue may still take a topic that never had a record as its own', async () => {
+test('a queue on a topic that never had a record still needs no alter-configs', async () => {
   const node = await restored((old) => Promise.all(['jobs', 'idle'].map((name) => old.storage.createTopic(name))));
-  await withChannel(node, (channel) => Promise.all(['jobs', 'idle'].map((name) => channel.assertQueue(name))));
-  expect(['jobs', 'idle'].map((name) => node.storage.topic(name).settings.retention.ms === -1)).toEqual([false, true]);
+  await http(node, 'PUT v1/users/app', { role: 'write', password: PASSWORD });
+  const app = await channelOn(node, { user: 'app' });
+  await app.assertQueue('idle');
+  await expect(app.assertQueue('jobs')).rejects.toThrow('needs alter-configs');
 });

@@ -113,7 +113,8 @@ test(
         // cancel-ok has arrived while the topic's deletion is still waiting
         expect.soft(node.storage.topic('auto').annotations['amqp.queue']).toBe(annotations['amqp.queue']);
         await expect(channel.checkQueue('auto')).rejects.toThrow('NOT_FOUND');
-        await expect((await channelOn(node)).assertQueue('auto', { arguments: stream })).rejects.toThrow('3 shards');
+        const again = await (await channelOn(node)).assertQueue('auto', { arguments: stream });
+        expect([again.messageCount, node.storage.topic('auto').shards]).toEqual([0, 3]);
         await heal();
       };
       await Promise.all([

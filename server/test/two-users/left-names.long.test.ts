@@ -234,7 +234,11 @@ test("an administrator's other queues stay shared, and status lists them until r
     expect(await device.take(1)).toEqual(['device']);
     expect(await sendAndPeek(ports, 'imported', 'last')).toEqual(['record', 'last']);
     await sendAndPeek(ports, 'own', 'last');
-    const listed = async () => (await run('status')).match(/(?<=")(declared|imported|own)(?=")/g)?.sort();
+    const listed = async () =>
+      /QUEUE_SHARES_TOPIC.*/
+        .exec(await run('status'))?.[0]
+        .match(/(?<=")(declared|imported|own)(?=")/g)
+        ?.sort();
     await expect.poll(listed, { timeout: 30_000 }).toEqual(['declared', 'imported']);
     await run('acl add allow app read,write topic imported');
     await expect.poll(listed, { timeout: 30_000 }).toEqual(['declared']);

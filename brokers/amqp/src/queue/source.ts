@@ -12,6 +12,7 @@ import { LogReadyList } from './log-ready-list.ts';
 import type { ReadyList } from './ready-list.ts';
 import type { ServedQueue } from './served.ts';
 import type { Stream } from './stream.ts';
+import { streamStartOf } from './topic-claim.ts';
 import { topicNameOf, topicOfQueue } from './topics.ts';
 
 const DEFAULT_BROKER = 'amqp';
@@ -51,7 +52,11 @@ export class AmqpSource implements QueueSource, QueueLookup {
   async peek(key: QueueKey, limit: number): Promise<readonly ReadyMessage[] | undefined> {
     const handle = this.#find(key);
     if (handle?.stream !== undefined)
-      return await peekShards([{ shard: handle.stream.shard, from: 0 }], limit, this.#shared);
+      return await peekShards(
+        handle.stream.shards.map((shard) => ({ shard, from: streamStartOf(this.#shared.storage, shard) })),
+        limit,
+        this.#shared,
+      );
     const served = handle?.served;
     if (served === undefined) return undefined;
     await served.backing.sync(false);
@@ -150,7 +155,12 @@ export class AmqpSource implements QueueSource, QueueLookup {
       resource: { type: 'topic', name: topic.name },
       topicIds: [topic.id],
       ready: 0,
-      unread: isSecondary ? [] : [{ topicId: topic.id, shard: 0, from: 0, oldest: 0 }],
+      unread: isSecondary
+        ? []
+        : stream.shards.map((shard) => {
+            const from = streamStartOf(this.#shared.storage, shard);
+            return { topicId: topic.id, shard: shard.index, from, oldest: from };
+          }),
       unacknowledged: 0,
       consumers: stream.consumers,
       totals: { ...stream.counters },

@@ -1,5 +1,11 @@
 import { Publisher, Queues } from '@robustmq/broker-common';
-import { holdsEarlyDeadLetters, isReservedTopic, retryUntil, TimeBudget } from '@robustmq/broker-common/internal';
+import {
+  CREATED_FOR_ANNOTATION,
+  holdsEarlyDeadLetters,
+  isReservedTopic,
+  retryUntil,
+  TimeBudget,
+} from '@robustmq/broker-common/internal';
 import type { BrokerContext, QueueSource } from '@robustmq/core';
 import { openShare } from '@robustmq/core/internal';
 import type { QueueDeclaration } from '../model/port.ts';
@@ -18,7 +24,7 @@ import { serveCounts } from './remote-counts.ts';
 import { rulesOf } from './rules.ts';
 import { AmqpSource } from './source.ts';
 import type { QueueSpec } from './spec.ts';
-import { CREATED_FOR_ANNOTATION, isClaimedBy, wouldRestrict } from './topic-claim.ts';
+import { isClaimedBy, wouldRestrict } from './topic-claim.ts';
 import { createTopic, destroyTopic, leavesQueueName, progressOf, topicNameOf } from './topics.ts';
 
 /** Maximum bytes waiting to be appended to one shard. */
@@ -185,6 +191,7 @@ class Store implements QueueStore {
     for await (const { type, topic } of this.#shared.storage.watch(this.#abort.signal)) {
       const handle = this.#byTopic.get(topic.name);
       handle?.findTopic();
+      handle?.stream?.readNewShards();
       if (type === 'deleted' && handle !== undefined && isClaimedBy(topic, handle.identity))
         void this.#deleteOrphan(handle);
     }

@@ -2,33 +2,50 @@
  * A queue claims its topic through topic annotations: a hold, which keeps the messages that the queue still needs, and
  * a guard, which enforces the queue's limits on all writers. The settings of a topic that is in use are not changed.
  */
+import { isDeepStrictEqual } from 'node:util';
 import {
+  CREATED_FOR_ANNOTATION,
+  configurationOf,
   holdsEarlyDeadLetters,
   LEAVES_QUEUE_ANNOTATION,
   MAX_PRIORITY_ANNOTATION,
+  SHARED_TOPIC,
+  SUSPENSION_ANNOTATION,
+  TEMPORARY_ANNOTATION,
 } from '@robustmq/broker-common/internal';
-import { lagFrom, type StorageAdapter, type Topic, type TopicOverrides, type TopicSettings } from '@robustmq/core';
+import {
+  lagFrom,
+  type Shard,
+  type StorageAdapter,
+  type Topic,
+  type TopicOverrides,
+  type TopicSettings,
+} from '@robustmq/core';
 import { holdAnnotations, holdOn, QUEUE_NAME_ANNOTATION } from '@robustmq/core/internal';
-import { AmqpError } from '../errors.ts';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import { NEVER, type QueueRules, refusesWhenFull } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 
-/** Set on a topic that was created for a queue. The value is the queue's id, or {@link DELETED_QUEUE}. */
-export const CREATED_FOR_ANNOTATION = 'amqp.queue';
+/** The value of {@link CREATED_FOR_ANNOTATION} on a topic that has outlived its queue. */
 const DELETED_QUEUE = 'deleted';
-/** On the topic of a deleted queue: the offset at which a later stream begins. */
+/** On the topic of a deleted queue: the offset at which a later stream begins. Other shards add `.INDEX`. */
 const STREAM_START_ANNOTATION = 'amqp.stream-start';
 const GUARDED_ANNOTATION = 'robust.guarded';
 const LARGE_MESSAGES_ANNOTATION = 'robust.large-messages';
-/** Set while the queue's retention replaces the topic's. The value holds the settings to restore. */
-const SUSPENSION_ANNOTATION = 'amqp.suspended-retention';
 /** Set on a claimed topic that outlives its queue. The value is {@link QueueSpec.broker}. */
 const BROKER_ANNOTATION = 'amqp.broker';
 /** What an archive keeps. The rest of a claim needs a running queue: without one, a guard would refuse all writes. */
-const ARCHIVED = [CREATED_FOR_ANNOTATION, SUSPENSION_ANNOTATION, LARGE_MESSAGES_ANNOTATION, QUEUE_NAME_ANNOTATION];
+const ARCHIVED = [
+  CREATED_FOR_ANNOTATION,
+  SUSPENSION_ANNOTATION,
+  LARGE_MESSAGES_ANNOTATION,
+  QUEUE_NAME_ANNOTATION,
+  TEMPORARY_ANNOTATION,
+];
 const LIMITS = ['ms', 'bytes'] as const;
 const UNLIMITED = { ms: -1, bytes: -1 } as const;
+/** The hold of a stream that leaves its retention to the topic. */
+const NOTHING = { ms: 0, bytes: 0 } as const;
 
 type Annotations = NonNullable<TopicOverrides['annotations']>;
 type Retention = NonNullable<TopicOverrides['retention']>;
@@ -63,6 +80,7 @@ export function retentionOf({ type, maxAgeMs, maxBytes }: QueueRules): TopicSett
 export async function wouldRestrict(storage: StorageAdapter, topic: Topic, rules: QueueRules): Promise<boolean> {
   // the topic was created for this queue, by a dead letter or by another client that is declaring it
   if (topic.annotations?.[CREATED_FOR_ANNOTATION] !== undefined || holdsEarlyDeadLetters(topic)) return false;
+  if (followsTopic(storage, topic, rules)) return false;
   if (!refusesWhenFull(rules) && rules.maxPriority === 0 && !removesEarly(topic.settings, rules)) return false;
   return !(await isUnused(storage, topic));
 }
@@ -71,12 +89,17 @@ export async function wouldRestrict(storage: StorageAdapter, topic: Topic, rules
  * The annotations with which a queue claims its topic. `isNew` means that the queue is being declared; only then are
  * priorities enforced, so queues from earlier releases keep accepting records in any shard.
  */
-export function claimOf({ identity, rules, broker }: QueueSpec, isNew: boolean, isOwnTopic: boolean): Annotations {
+export function claimOf(
+  { identity, rules, broker }: QueueSpec,
+  isNew: boolean,
+  isOwnTopic: boolean,
+  retention: TopicSettings['retention'] = retentionOf(rules),
+): Annotations {
   const isStream = rules.type === 'stream';
   const name = `the AMQP ${isStream ? 'stream' : 'queue'} '${identity.name}'`;
   const checksPriority = isNew && rules.maxPriority > 0;
   return {
-    ...holdAnnotations({ id: identity.id, name, keeps: ARCHIVED, ...(isStream && { retention: retentionOf(rules) }) }),
+    ...holdAnnotations({ id: identity.id, name, keeps: ARCHIVED, ...(isStream && { retention }) }),
     [GUARDED_ANNOTATION]: checksPriority || refusesWhenFull(rules) ? 'true' : null,
     [MAX_PRIORITY_ANNOTATION]: checksPriority ? String(rules.maxPriority) : null,
     ...(isOwnTopic ? { [LARGE_MESSAGES_ANNOTATION]: 'true' } : { [BROKER_ANNOTATION]: broker ?? null }),
@@ -98,7 +121,7 @@ export function claimChanges(topic: Topic, { identity, rules }: QueueSpec): Topi
   if (rules.type === 'stream') {
     const retention = retentionOf(rules);
     const changed = LIMITS.filter((limit) => hold.retention?.[limit] !== retention[limit]);
-    if (changed.length === 0) return upgrade;
+    if (changed.length === 0 || (isDeepStrictEqual(hold.retention, NOTHING) && !hasLimits(rules))) return upgrade;
     // an operator may have set the other limit on the topic
     const overrides = Object.fromEntries(changed.map((limit) => [limit, retention[limit]]));
     return {
@@ -119,10 +142,16 @@ export async function claim(storage: StorageAdapter, topic: Topic, spec: QueueSp
   // only the declaration replaces a restored hold, after it has stored where the queue starts
   const isRestored = restoredStarts(topic) !== undefined;
   if (isRestored && !isNew) return;
-  const { retention, suspended } = await retentionChange(storage, topic, spec, isNew);
-  const inheritsTopic = isRestored && topic.annotations?.[CREATED_FOR_ANNOTATION] !== undefined;
+  const { retention, suspended } = retentionChange(topic, spec);
+  const creator = topic.annotations?.[CREATED_FOR_ANNOTATION];
+  const inheritsTopic = isRestored && creator !== undefined && creator !== SHARED_TOPIC;
+  const isOwnTopic = inheritsTopic || isCreatedFor(topic, spec.identity);
+  const held = isNew && !isOwnTopic && followsTopic(storage, topic, spec.rules) ? NOTHING : undefined;
+  const { isMapped, rule } = configurationOf(storage, topic.name, topic.annotations);
   const annotations = {
-    ...claimOf(spec, isNew, inheritsTopic || isCreatedFor(topic, spec.identity)),
+    ...claimOf(spec, isNew, isOwnTopic, held),
+    // a configured topic takes the same messages as if the queue had created it
+    ...(isNew && (isMapped || rule) && { [LARGE_MESSAGES_ANNOTATION]: 'true' }),
     ...(inheritsTopic && { [CREATED_FOR_ANNOTATION]: spec.identity.id }),
     [SUSPENSION_ANNOTATION]: suspended === undefined ? null : JSON.stringify(suspended),
   };
@@ -147,20 +176,18 @@ export async function disown(storage: StorageAdapter, topic: Topic): Promise<voi
 /** Prepares a disowned topic for a new queue, which may have other arguments. Returns any other topic unchanged. */
 export async function reuse(storage: StorageAdapter, topic: Topic, rules: QueueRules): Promise<Topic> {
   if (topic.annotations?.[CREATED_FOR_ANNOTATION] !== DELETED_QUEUE || holdOn(topic) !== undefined) return topic;
-  checkStreamShards(topic, rules);
-  const { committed } = await storage.shard(topic, 0).offsets();
-  const annotations = { [STREAM_START_ANNOTATION]: String(committed) };
+  const shards = rules.type === 'stream' ? storage.shards(topic) : [];
+  const ends = await Promise.all(shards.map(async (shard) => (await shard.offsets()).committed));
+  const annotations = Object.fromEntries(ends.flatMap((end, at) => (end > 0 ? [[streamStartKey(at), `${end}`]] : [])));
   return await storage.alterTopic(topic.name, { shards: Math.max(topic.shards, rules.maxPriority + 1), annotations });
 }
 
-/** @throws PRECONDITION_FAILED */
-export function checkStreamShards({ name, shards }: Topic, { type }: QueueRules): void {
-  const problem = `the topic ${name} already exists with ${shards} shards, but a stream reads only one: delete the topic first`;
-  if (type === 'stream' && shards > 1) throw new AmqpError('PRECONDITION_FAILED', problem);
+export function streamStartOf(storage: StorageAdapter, { topic, index }: Shard): number {
+  return Number(storage.topicById(topic.id)?.annotations?.[streamStartKey(index)] ?? 0);
 }
 
-export function streamStartOf(topic: Topic | undefined): number {
-  return Number(topic?.annotations?.[STREAM_START_ANNOTATION] ?? 0);
+function streamStartKey(shard: number): string {
+  return shard === 0 ? STREAM_START_ANNOTATION : `${STREAM_START_ANNOTATION}.${shard}`;
 }
 
 /** The id of this broker's queue that claims the topic, unless the topic was created for that queue. */
@@ -184,8 +211,10 @@ async function removeClaim(
   retention: Retention,
   more?: Annotations,
 ): Promise<void> {
+  const creator = topic.annotations?.[CREATED_FOR_ANNOTATION];
   const annotations = {
     ...more,
+    ...([undefined, SHARED_TOPIC].includes(creator) && { [LARGE_MESSAGES_ANNOTATION]: null }),
     [GUARDED_ANNOTATION]: null,
     [MAX_PRIORITY_ANNOTATION]: null,
     [SUSPENSION_ANNOTATION]: null,
@@ -211,22 +240,14 @@ export async function moveHold(
   await storage.alterTopic(topic.name, { annotations: holdAnnotations({ ...hold, keeps: ARCHIVED, from: floors }) });
 }
 
-/**
- * The retention that a new claim sets, and the value of {@link SUSPENSION_ANNOTATION} if the topic's own
- * retention is replaced.
- */
-async function retentionChange(
-  storage: StorageAdapter,
+/** What a new claim does with a retention that an earlier release has suspended. */
+function retentionChange(
   topic: Topic,
   spec: QueueSpec,
-  isNew: boolean,
-): Promise<{ readonly retention: Retention; readonly suspended?: Suspension }> {
+): { readonly retention: Retention; readonly suspended?: Suspension } {
   const queue = spec.identity.id;
-  const needed = retentionOf(spec.rules);
   // a stream's limits could be shorter than the retention that an operator's rule gives the topic
   const mayReplace = spec.rules.type !== 'stream';
-  if (isNew && mayReplace && (await isUnused(storage, topic)))
-    return { retention: needed, suspended: { queue, ...needed, own: { ms: null, bytes: null } } };
   const earlier = suspensionOf(topic);
   if (earlier === undefined || earlier.queue === queue) return { retention: suspendedRetention(topic, spec) };
   // An older node deleted the previous queue without releasing its claim. The new queue inherits the replaced
@@ -237,7 +258,7 @@ async function retentionChange(
 
 /**
  * True for a topic without settings of its own that has never had a record, such as one that was created automatically
- * for a waiting Kafka consumer. A queue may treat it as if it had created it.
+ * for a waiting Kafka consumer. A queue needs no more rights for it than for a new topic.
  */
 async function isUnused(storage: StorageAdapter, topic: Topic): Promise<boolean> {
   if (Object.entries(topic.origins).some(([path, origin]) => origin === 'topic' && path !== 'shards')) return false;
@@ -247,6 +268,15 @@ async function isUnused(storage: StorageAdapter, topic: Topic): Promise<boolean>
     if (offsets.logStart > 0 || lagFrom(0, offsets) > 0) return false;
   }
   return true;
+}
+
+export function hasLimits(rules: QueueRules): boolean {
+  return !isDeepStrictEqual(retentionOf(rules), UNLIMITED);
+}
+
+/** A stream without limits would otherwise keep a topic's records forever, against the configured retention. */
+function followsTopic(storage: StorageAdapter, { name, annotations }: Topic, rules: QueueRules): boolean {
+  return rules.type === 'stream' && !hasLimits(rules) && configurationOf(storage, name, annotations).hasRetention;
 }
 
 function removesEarly({ cleanup, retention, messageTtlMs = -1 }: TopicSettings, rules: QueueRules): boolean {

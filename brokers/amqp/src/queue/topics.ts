@@ -3,10 +3,16 @@
 import { createHash } from 'node:crypto';
 import type { DispatchedQueue } from '@robustmq/broker-common';
 import {
+  CREATED_FOR_ANNOTATION,
+  configurationOf,
+  createTopicFor,
+  endsWithQueue,
   holdsEarlyDeadLetters,
   intakeRefusal,
   LEAVES_QUEUE_ANNOTATION,
   MAX_SEPARATE_NAME_LENGTH,
+  SHARED_TOPIC,
+  TEMPORARY_ANNOTATION,
 } from '@robustmq/broker-common/internal';
 import {
   isStorageError,
@@ -31,11 +37,10 @@ import type { QueueServices } from './backing.ts';
 import { NEVER, rulesOf } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 import {
-  CREATED_FOR_ANNOTATION,
-  checkStreamShards,
   claim,
   claimOf,
   disown,
+  hasLimits,
   isCreatedFor,
   release,
   restoredStarts,
@@ -84,9 +89,9 @@ export async function createTopic(shared: QueueServices, spec: QueueSpec): Promi
   const { storage } = shared;
   const { identity, rules } = spec;
   const name = topicOfQueue(identity);
-  const found = storage.topic(name) ?? (await makeTopic(storage, name, overridesOf(spec)));
+  const found = storage.topic(name) ?? (await makeTopic(shared, name, spec));
   const isEarly = found.annotations?.[CREATED_FOR_ANNOTATION] === undefined && holdsEarlyDeadLetters(found);
-  const topic = await (isEarly ? adopt(storage, found, spec) : reuse(storage, found, rules));
+  const topic = await (isEarly ? adopt(shared, found, spec) : reuse(storage, found, rules));
   if (isCreatedFor(topic, identity)) return;
   const mirrored = mirrorRefusal(topic);
   if (mirrored !== undefined) throw new AmqpError('PRECONDITION_FAILED', messageWithHint(mirrored));
@@ -115,7 +120,7 @@ export async function initProgress(shared: QueueServices, spec: QueueSpec, topic
     throw new AmqpError('RESOURCE_ERROR', 'the limit on the number of queues is reached: delete some');
 }
 
-/** Deletes the topic if it was created for the queue, and otherwise releases the queue's claim on it. Idempotent. */
+/** Deletes the queue's own topic unless others need it, and otherwise releases the queue's claim on it. Idempotent. */
 export async function destroyTopic(shared: QueueServices, identity: QueueIdentity): Promise<void> {
   const { storage } = shared;
   const topic = storage.topic(topicOfQueue(identity));
@@ -135,7 +140,9 @@ export function leavesQueueName(topic: Topic | undefined): boolean {
 }
 
 /** The queue is already gone. Deleting its topic later would take the records that other protocols add meanwhile. */
-async function deleteOrDisown({ storage, logger }: QueueServices, { id, name }: Topic): Promise<void> {
+async function deleteOrDisown({ storage, logger }: QueueServices, own: Topic): Promise<void> {
+  const { id, name } = own;
+  if (!endsWithQueue(storage, own)) return await disown(storage, own);
   try {
     await storage.deleteTopic(name);
   } catch (err) {
@@ -150,39 +157,58 @@ function tag(text: string): string {
   return createHash('sha256').update(bytesOf(text)).digest('hex').slice(0, 24);
 }
 
-function overridesOf(spec: QueueSpec): TopicOverrides {
+async function makeTopic(shared: QueueServices, name: string, spec: QueueSpec): Promise<Topic> {
+  const claimed = spec.identity.topicAnnotations ?? {};
+  const request = {
+    mode: 'ensure',
+    claim: claimed,
+    overrides: overridesOf(shared, name, spec),
+    defaultShards: 1,
+  } as const;
+  return await createTopicFor(shared, name, request).catch((error: unknown) => {
+    if (!isStorageError(error) || !(isShardLimitError(error) || error.code === 'TOPIC_MIRRORED')) throw error;
+    throw new AmqpError('PRECONDITION_FAILED', messageWithHint(error));
+  });
+}
+
+/** Treats the topic as if the queue had created it, with the records that it has. It keeps its rule and subjects. */
+async function adopt(shared: QueueServices, topic: Topic, spec: QueueSpec): Promise<Topic> {
+  const wanted = overridesOf(shared, topic.name, spec);
+  // on a shared topic, the queue would otherwise start at the end
+  if (spec.rules.type !== 'stream') await progressOf(shared, spec.identity).begin(topic, []);
+  const shards = Math.max(topic.shards, spec.rules.maxPriority + 1);
+  const kept = { [QUEUE_NAME_ANNOTATION]: topic.annotations?.[QUEUE_NAME_ANNOTATION] ?? null };
+  const annotations = { ...spec.identity.topicAnnotations, ...wanted.annotations, ...kept };
+  return await shared.storage.alterTopic(topic.name, { ...wanted, shards, annotations });
+}
+
+/** A topic that the configuration shares gets only what the declaration asks for, and is claimed afterwards. */
+function overridesOf({ storage, keepAcknowledgedMs }: QueueServices, name: string, spec: QueueSpec): TopicOverrides {
   const { identity, rules } = spec;
-  return {
-    shards: rules.maxPriority + 1,
-    cleanup: 'delete',
-    retention: retentionOf(rules),
-    messageTtlMs: -1,
+  const annotations = identity.separateTopic === undefined ? {} : { [QUEUE_NAME_ANNOTATION]: identity.name };
+  const { rule, isMapped, isShared, shards = 1 } = configurationOf(storage, name, annotations);
+  const given = {
+    ...(rules.maxPriority >= shards && { shards: rules.maxPriority + 1 }),
     ...(rules.segmentBytes < NEVER && { segment: { bytes: Math.max(rules.segmentBytes, MIN_SEGMENT_BYTES) } }),
+  };
+  if (isMapped) return given;
+  const isTemporary = identity.autoDelete || rules.expiresMs < NEVER || identity.name.startsWith('amq.gen-');
+  // the annotation lets those who may declare the queue use its topic
+  if (isShared && !(isTemporary && /[*?]/.test(rule?.match ?? '')))
+    return { ...given, annotations: { ...annotations, [CREATED_FOR_ANNOTATION]: SHARED_TOPIC } };
+  // the queue's hold and its trimming work with any retention, so a rule keeps its own
+  const setsRetention = rule === undefined || hasLimits(rules) || keepAcknowledgedMs < 0;
+  // AMQP messages have no key, so a compacted topic would refuse them
+  const cleanup = rule?.overrides.cleanup ?? storage.topicDefaults.settings.cleanup;
+  return {
+    ...given,
+    ...(setsRetention && { retention: retentionOf(rules), messageTtlMs: -1 }),
+    ...((rule === undefined || cleanup !== 'delete') && { cleanup: 'delete' }),
     annotations: {
-      ...identity.topicAnnotations,
-      ...(identity.separateTopic && { [QUEUE_NAME_ANNOTATION]: identity.name }),
+      ...annotations,
+      ...(isTemporary && { [TEMPORARY_ANNOTATION]: 'true' }),
       [CREATED_FOR_ANNOTATION]: identity.id,
       ...claimOf(spec, true, true),
     },
   };
-}
-
-/** Makes the topic the queue's own, with the records that it has. It keeps its topic rule and its subjects. */
-function adopt(storage: StorageAdapter, topic: Topic, spec: QueueSpec): Promise<Topic> {
-  checkStreamShards(topic, spec.rules);
-  const wanted = overridesOf(spec);
-  const shards = Math.max(topic.shards, spec.rules.maxPriority + 1);
-  const kept = { [QUEUE_NAME_ANNOTATION]: topic.annotations?.[QUEUE_NAME_ANNOTATION] ?? null };
-  return storage.alterTopic(topic.name, { ...wanted, shards, annotations: { ...wanted.annotations, ...kept } });
-}
-
-async function makeTopic(storage: StorageAdapter, name: string, overrides: TopicOverrides): Promise<Topic> {
-  try {
-    return await storage.createTopic(name, { overrides });
-  } catch (error) {
-    if (isStorageError(error) && (isShardLimitError(error) || error.code === 'TOPIC_MIRRORED'))
-      throw new AmqpError('PRECONDITION_FAILED', messageWithHint(error));
-    if (!isStorageError(error, 'TOPIC_EXISTS')) throw error;
-    return storage.topic(name) ?? (await storage.ensureTopic(name));
-  }
 }

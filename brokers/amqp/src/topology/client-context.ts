@@ -67,7 +67,7 @@ export class ClientContext {
 
   /** Pass `resource` if it is already known. @throws ACCESS_REFUSED */
   allow(operation: Operation, kind: Subject, name: string, resource: Resource = this.#resourceOf(kind, name)): void {
-    if (!this.ctx.authorizer.authorize(this.principal, operation, resource)) throw this.refusal(kind, name);
+    if (!this.ctx.authorizer.authorize(this.principal, operation, resource)) throw this.refusal(kind, name, operation);
   }
 
   /** For an operation where a RabbitMQ permission needs another right than the usual one. @throws ACCESS_REFUSED */
@@ -110,12 +110,14 @@ export class ClientContext {
     return this.ctx.authorizer.auditSynced?.();
   }
 
-  refusal(subject: Subject, name: string): AmqpError {
+  refusal(subject: Subject, name: string, missing?: Operation): AmqpError {
     const kind = subject === 'exchange' ? subject : 'queue';
-    const isForeign = this.hasPermission && this.#resourceOf(kind, name).isForeign?.() === true;
+    const resource = this.#resourceOf(kind, name);
     if (subject === 'routed-queue' && this.hasPermission && !this.may('write', 'exchange', 'amq.default'))
       return this.refusal('exchange', 'amq.default');
-    const why = isForeign ? ': its topic belongs to another protocol, and needs an access rule' : '';
+    const rule = missing === undefined ? 'an access rule' : `an access rule for ${missing}`;
+    const isExplained = (this.hasPermission || missing !== undefined) && resource.isForeign?.() === true;
+    const why = isExplained ? `: its topic belongs to another protocol, and needs ${rule}` : '';
     return new AmqpError(
       'ACCESS_REFUSED',
       `access to ${describeResource(kind, name, this.vhost)} refused for user '${this.user}'${why}`,

@@ -1,5 +1,5 @@
 import { Access } from '@robustmq/broker-common';
-import { createdBy, holdsEarlyDeadLetters, LEAVES_NAME, mayReadAndWrite } from '@robustmq/broker-common/internal';
+import { holdsEarlyDeadLetters, LEAVES_NAME, mayReadAndWrite, nameClaimOf } from '@robustmq/broker-common/internal';
 import { isStorageError } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import type { TopicChoice } from '../model/stored-queue.ts';
@@ -31,7 +31,7 @@ export async function chooseTopic(
   const annotated = (topic: string): TopicChoice => {
     if (imported?.isMigrated === false || (topic !== queue && client.hasPermission))
       return { topicAnnotations: LEAVES_NAME };
-    return { topicAnnotations: createdBy(client.ctx, imported ? undefined : client.principal, topic).annotations };
+    return { topicAnnotations: nameClaimOf(client.ctx, imported ? undefined : client.principal, topic) };
   };
   if (usual !== queue && isDeniedEarlyLetters(client, usual)) throw client.refusal('queue', queue);
   if (usual !== queue || !needsSeparateTopic(client, queue, imported)) return annotated(usual);

@@ -6,7 +6,7 @@ import { type Sections, sectionOf } from './sections.ts';
 import { arrayOf, CODE, type TypedValue, types } from './values.ts';
 
 /** Headers that queues add to a message. */
-export const BROKER_HEADERS: RegExp = /^x-(death$|first-death-|last-death-|stream-offset$|delivery-count$)/;
+export const BROKER_HEADERS: RegExp = /^x-(death$|first-death-|last-death-|stream-(?:offset|shard)$|delivery-count$)/;
 /** Annotations that the broker writes for each delivery. A receiver may republish them. */
 const DERIVED_ANNOTATIONS = ['x-exchange', 'x-routing-key', 'x-opt-deaths'];
 

@@ -1,5 +1,5 @@
 /** Tests how a queue's rules interact with its topic's settings and with other writers. */
-import { DEFAULT_MESSAGE_BYTES, encodeBatch, silentLogger } from '@robustmq/core';
+import { DEFAULT_MESSAGE_BYTES, encodeBatch } from '@robustmq/core';
 import { holdAnnotations, holdOn } from '@robustmq/core/internal';
 import { afterEach, expect, test } from 'vitest';
 import { closeTestNodes, openStoreOn, openTestNode } from './test-node.ts';
@@ -156,15 +156,20 @@ test('a record is accepted only by the shard for its priority', async () => {
   expect(await q.drain()).toEqual(['c', 'b', 'a']);
 });
 
+/** Releases up to 0.1.2 replaced the retention of an unused topic, and 015ad3f6 did not restore it. */
+function leaveSuspended(storage, name) {
+  const suspension = JSON.stringify({ queue: 'first', ms: -1, bytes: -1, own: { ms: null, bytes: null } });
+  const annotations = { ...holdAnnotations({ id: 'first', name }), 'amqp.suspended-retention': suspension };
+  return storage.alterTopic(name, { retention: { ms: -1, bytes: -1 }, annotations });
+}
+
 test.each([
   ['queue', {}, -1],
   ['stream', { 'x-queue-type': 'stream', 'x-max-age': '1h' }, 60_000],
 ])("a topic gets its retention back if a %s takes over a deleted queue's claim", async (_, args, retentionMs) => {
   const { declare, storage, store } = await openTestNode({ defaults: { retention: { ms: 60_000, bytes: 1 << 30 } } });
   const before = await storage.createTopic('q');
-  // release 015ad3f6 deletes a queue without releasing its claim
-  (await declare('q')).queue.close();
-  expect(storage.topic('q').settings.retention).toEqual({ ms: -1, bytes: -1 });
+  await leaveSuspended(storage, 'q');
   const { identity } = await declare('q', args, { id: 'second' });
   expect(holdOn(storage.topic('q')).id).toBe('second');
   expect(storage.topic('q').settings.retention.ms).toBe(retentionMs);
@@ -175,18 +180,8 @@ test.each([
 test("a retention limit that an operator set stays when a queue takes over a deleted queue's claim", async () => {
   const { declare, storage, store } = await openTestNode({ defaults: { retention: { ms: 60_000, bytes: 1 << 30 } } });
   await storage.createTopic('q');
-  (await declare('q')).queue.close();
+  await leaveSuspended(storage, 'q');
   await storage.alterTopic('q', { retention: { ms: 5000 } });
   await store.destroy((await declare('q', {}, { id: 'second' })).identity);
   expect(storage.topic('q').settings.retention).toEqual({ ms: 5000, bytes: 1 << 30 });
-});
-
-test('a stream warns that it reads only the first shard of its topic', async () => {
-  const warned = [];
-  const { storage } = await openTestNode();
-  const logger = { ...silentLogger, warn: ({ topic }) => warned.push(topic) };
-  const { declare } = openStoreOn({ storage, node: { id: 1 }, logger });
-  await storage.createTopic('wide', { overrides: { shards: 2 } });
-  for (const name of ['narrow', 'wide']) await declare(name, { 'x-queue-type': 'stream' });
-  expect(warned).toEqual(['wide']);
 });

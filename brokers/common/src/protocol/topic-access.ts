@@ -9,7 +9,7 @@ import {
   type Topic,
 } from '@robustmq/core';
 import { checkTopicName } from '@robustmq/core/internal';
-import { autoCreateTopic } from '../access/created-topics.ts';
+import { autoCreateTopic } from '../topics/create-topic.ts';
 import { topicInTenant } from '../topics/tenancy.ts';
 
 /**

@@ -19,7 +19,7 @@ import { recordsAt } from '../log/records-at.ts';
 import { RecordReader } from '../log/records-in.ts';
 import { keyOf } from '../state/record-format.ts';
 import { sizeOf, validateRecord } from '../state/target.ts';
-import { createdBy } from '../topics/name-claims.ts';
+import { createTopicFor } from '../topics/create-topic.ts';
 import { shardOf } from '../topics/partitioner.ts';
 import { priorityShardOf } from '../topics/priority-shard.ts';
 import { type Ask, type DeadLetterRecord, type PendingDeadLetters, partsOf } from './commands.ts';
@@ -242,19 +242,13 @@ export class DeadLetters {
     const { storage } = this.#options;
     const found = storage.topic(name);
     if (found !== undefined) return requireWritable(found);
-    const own = QUEUE_TOPIC.test(name)
-      ? await this.#settingsForQueue(name)
-      : { annotations: { [LEAVES_QUEUE_ANNOTATION]: 'true' } };
-    const overrides = createdBy({ storage }, undefined, name, own);
-    return requireWritable(await storage.createTopic(name, { overrides }).catch(() => storage.ensureTopic(name)));
-  }
-
-  /** A stream needs a single shard, but a rule for such names may be meant for a topic that no queue reads. */
-  async #settingsForQueue(name: string): Promise<TopicOverrides> {
     const queue = queueOfSeparateTopic(name);
-    const annotations = { [EARLY_ANNOTATION]: 'true', ...(queue && { [QUEUE_NAME_ANNOTATION]: queue }) };
-    const planned = await this.#options.storage.createTopic(name, { validateOnly: true }).catch(() => undefined);
-    return planned?.origins.shards?.startsWith('rule amqp-') ? { annotations } : { shards: 1, annotations };
+    const isOfQueue = QUEUE_TOPIC.test(name);
+    const annotations = isOfQueue
+      ? { [EARLY_ANNOTATION]: 'true', ...(queue && { [QUEUE_NAME_ANNOTATION]: queue }) }
+      : { [LEAVES_QUEUE_ANNOTATION]: 'true' };
+    const request = { mode: 'ensure', overrides: { annotations }, defaultShards: isOfQueue ? 1 : undefined } as const;
+    return requireWritable(await createTopicFor({ storage }, name, request));
   }
 
   /**

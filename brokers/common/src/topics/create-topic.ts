@@ -1,17 +1,64 @@
-import type { Authorizer, Principal, StorageAdapter, Topic } from '@robustmq/core';
-import { createdBy } from '../topics/name-claims.ts';
+/** The one way in which clients, administrators and dead letters create a topic. The caller checks the permission. */
+import {
+  type Authorizer,
+  isStorageError,
+  type Principal,
+  type StorageAdapter,
+  type Topic,
+  type TopicOverrides,
+} from '@robustmq/core';
+import { configurationOf } from './configured-topics.ts';
+import { nameClaimOf } from './name-claims.ts';
 
 /** Topics that were already reported. Clients that race to create a topic all get the same `Topic` object. */
 const reported: WeakSet<Topic> = new WeakSet();
 
-/** Creates a topic because a client used it. The caller checks the permission. @throws as `ensureTopic` */
+export interface TopicRequest {
+  /**
+   * - `create` fails if the topic exists.
+   * - `ensure` returns the existing topic instead.
+   * - `auto` is like `ensure`, but creates a topic only if `autoCreateTopics` is on.
+   */
+  readonly mode: 'create' | 'ensure' | 'auto';
+  /** Without a user, the node creates the topic. */
+  readonly creator?: Principal | undefined;
+  /** The result of `nameClaimOf`, if the creator's rights were examined earlier. */
+  readonly claim?: TopicOverrides['annotations'];
+  /** The settings that the creator has explicitly given. They rank above the configuration. */
+  readonly overrides?: TopicOverrides;
+  /** The protocol's usual shard count. It ranks below the configuration. */
+  readonly defaultShards?: number | undefined;
+  /** Only for the mode `create`. */
+  readonly validateOnly?: boolean | undefined;
+}
+
+interface Services {
+  readonly storage: StorageAdapter;
+  readonly authorizer?: Authorizer | undefined;
+}
+
+/** @throws as `createTopic`, or in the mode `auto` as `ensureTopic` */
+export async function createTopicFor(services: Services, name: string, request: TopicRequest): Promise<Topic> {
+  const { storage } = services;
+  const { mode, validateOnly = false } = request;
+  const overrides = overridesOf(services, name, request);
+  if (mode === 'auto') return await storage.ensureTopic(name, overrides);
+  try {
+    return await storage.createTopic(name, { overrides, validateOnly });
+  } catch (error) {
+    if (mode === 'create' || !isStorageError(error, 'TOPIC_EXISTS') || storage.topic(name) === undefined) throw error;
+    return await storage.ensureTopic(name);
+  }
+}
+
+/** Creates a topic because a client used it. @throws as `ensureTopic` */
 export async function autoCreateTopic(
-  { storage, authorizer }: { readonly storage: StorageAdapter; readonly authorizer: Authorizer },
-  principal: Principal,
+  services: Services & { readonly authorizer: Authorizer },
+  creator: Principal,
   name: string,
 ): Promise<Topic> {
-  const topic = await storage.ensureTopic(name, createdBy({ storage, authorizer }, principal, name));
-  return reportAutoCreated(authorizer, principal, topic);
+  const topic = await createTopicFor(services, name, { mode: 'auto', creator });
+  return reportAutoCreated(services.authorizer, creator, topic);
 }
 
 /** Writes one audit line for a topic that was created because a client used it. */
@@ -20,4 +67,14 @@ export function reportAutoCreated(authorizer: Authorizer, principal: Principal, 
   reported.add(topic);
   authorizer.changed?.(principal, 'create', { type: 'topic', name: topic.name }, 'created on first use');
   return topic;
+}
+
+function overridesOf(services: Services, name: string, request: TopicRequest): TopicOverrides {
+  const { creator, overrides = {}, defaultShards } = request;
+  const configured = configurationOf(services.storage, name, overrides.annotations);
+  const shards =
+    overrides.shards ?? configured.mappedShards ?? (configured.shards === undefined ? defaultShards : undefined);
+  // MQTT's own topics belong to MQTT, whoever creates them
+  const claim = configured.isMapped ? {} : (request.claim ?? nameClaimOf(services, creator, name));
+  return { ...overrides, ...(shards !== undefined && { shards }), annotations: { ...overrides.annotations, ...claim } };
 }

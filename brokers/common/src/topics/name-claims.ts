@@ -5,6 +5,8 @@ import { servicesOf, wouldAllow } from '@robustmq/core/internal';
 /** In the name of an AMQP queue's separate topic, a hash replaces the rest of a longer queue name. */
 export const MAX_SEPARATE_NAME_LENGTH = 216;
 
+/** Enrols a topic, so that its retained messages are copied into `__retained`. Other topics are never scanned. */
+export const RETAINED_ANNOTATION = 'mqtt.retained';
 const LEAVES_NAME_ANNOTATION = 'mqtt.leaves-name';
 
 /** Leaves the MQTT name to those who have no rights to the topic. */
@@ -21,8 +23,12 @@ export class CatchAllNames {
   readonly mayHold: (topic: Pick<Topic, 'name' | 'internal'>, filter: string) => boolean;
   /** The topics that this node's MQTT clients have published to by name, instead of to the catch-all topic. */
   readonly taken: WeakSet<Topic> = new WeakSet();
+  /** The topics whose names they have published to in the catch-all topic, because of the creator's rights. */
+  readonly bypassed: WeakSet<Topic> = new WeakSet();
+  /** Those of the names to which a persistent session of this node subscribes. The broker sets this once it runs. */
+  subscribed?: (names: ReadonlySet<string>) => Promise<readonly string[]>;
 
-  constructor({ topic, hasLimitedReader, hasExcludedReader, mayHold }: Omit<CatchAllNames, 'taken'>) {
+  constructor({ topic, hasLimitedReader, hasExcludedReader, mayHold }: Omit<CatchAllNames, 'taken' | 'bypassed'>) {
     this.topic = topic;
     this.hasLimitedReader = hasLimitedReader;
     this.hasExcludedReader = hasExcludedReader;
@@ -31,23 +37,21 @@ export class CatchAllNames {
 }
 
 /**
- * Adds what a topic must record about the user who creates it. Without a user, the node creates it. This is decided
- * once, so that a later rule for one user never redirects the messages of others.
+ * What a topic must record about the user who creates it. Without a user, the node creates it. This is decided once,
+ * so that a later rule for one user never redirects the messages of others.
  */
-export function createdBy(
-  { storage, authorizer }: { readonly storage: StorageAdapter; readonly authorizer?: Authorizer },
+export function nameClaimOf(
+  { storage, authorizer }: { readonly storage: StorageAdapter; readonly authorizer?: Authorizer | undefined },
   creator: Principal | undefined,
   name: string,
-  overrides: TopicOverrides = {},
-): TopicOverrides {
+): TopicOverrides['annotations'] {
   const names = servicesOf(storage).get(CatchAllNames);
   const topics = (): string[] => (names === undefined ? [] : [names.topic]);
   const mqttName: Resource = { type: 'mqtt-topic', name, topics, isMqttOnly: () => true };
-  if (creator && authorizer && mayReadAndWrite(authorizer, creator, mqttName)) return overrides;
+  if (creator && authorizer && mayReadAndWrite(authorizer, creator, mqttName)) return undefined;
   // a publisher that uses the derived name of a queue's topic means that queue
   const isInUse = !name.startsWith('amqp-') && names?.hasLimitedReader(name) === true;
-  const left = isInUse ? { [LEAVES_NAME_ANNOTATION]: 'all' } : LEAVES_NAME;
-  return { ...overrides, annotations: { ...overrides.annotations, ...left } };
+  return isInUse ? { [LEAVES_NAME_ANNOTATION]: 'all' } : LEAVES_NAME;
 }
 
 /**

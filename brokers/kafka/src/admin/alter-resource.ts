@@ -1,3 +1,4 @@
+import { withSharing } from '@robustmq/broker-common/internal';
 import type { Topic, TopicOverrides } from '@robustmq/core';
 import { MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
@@ -76,7 +77,7 @@ async function alter(
     const previewTopic = () => validate(overrides);
     const refused = await checkReplication({ replicationFactor: -1, configs: changes }, previewTopic, context);
     if (refused !== undefined) return refused;
-    await storage.alterTopic(topic.name, overrides, { validateOnly });
+    await storage.alterTopic(topic.name, withSharing(storage, topic.name, overrides), { validateOnly });
     if (!validateOnly)
       reportChange(context, 'alter-configs', { type: 'topic', name: topic.name }, 'AlterConfigs', configs);
     return undefined;

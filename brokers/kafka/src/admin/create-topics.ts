@@ -1,5 +1,5 @@
 import { topicInTenant } from '@robustmq/broker-common';
-import { createdBy } from '@robustmq/broker-common/internal';
+import { createTopicFor } from '@robustmq/broker-common/internal';
 import { isStorageError, type Topic, type TopicOverrides } from '@robustmq/core';
 import { isShardLimitError } from '@robustmq/core/internal';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
@@ -59,15 +59,14 @@ async function create(
   if (isFailure(configured)) return configured;
   const replicated = replicationFactor === -1 ? configured : withFactor(configured, replicationFactor);
   const requested = shards === undefined ? replicated : { ...replicated, shards };
-  const validate = (overrides: TopicOverrides) => storage.createTopic(name, { overrides, validateOnly: true });
+  const make = (overrides: TopicOverrides, isTest: boolean): Promise<Topic> =>
+    createTopicFor(services, name, { mode: 'create', creator: principal, overrides, validateOnly: isTest });
+  const validate = (overrides: TopicOverrides): Promise<Topic> => make(overrides, true);
   try {
     const overrides = await withinBatchLimit(requested, validate, storage);
     const refused = await checkReplication({ replicationFactor, configs }, () => validate(overrides), context);
     if (refused !== undefined) return refused;
-    const topic = await storage.createTopic(name, {
-      overrides: createdBy(services, principal, name, overrides),
-      validateOnly,
-    });
+    const topic = await make(overrides, validateOnly);
     if (!validateOnly)
       reportChange(context, 'create', { type: 'topic', name }, 'CreateTopics', { partitions: topic.shards, configs });
     return topic;
@@ -76,7 +75,7 @@ async function create(
       return failureOf(error, logger);
     // Storage uses one error code for invalid names and invalid settings, while Kafka has two. If the topic is also
     // rejected without settings, the name is the cause.
-    return storage.createTopic(name, { validateOnly: true }).then(
+    return validate({}).then(
       () => settingsFailure(error, context),
       (nameError: unknown) => failureOf(nameError, logger),
     );

@@ -1,5 +1,7 @@
 /** What Metadata and DescribeTopicPartitions report about topics. */
+
 import { filteredName, topicInTenant } from '@robustmq/broker-common';
+import { createTopicFor } from '@robustmq/broker-common/internal';
 import { isStorageError, type Topic } from '@robustmq/core';
 import { isShardLimitError, wouldAllow } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
@@ -60,7 +62,7 @@ export async function explainMissing(
 ): Promise<KafkaFailure> {
   if (missing.error !== 'UNKNOWN_TOPIC_OR_PARTITION' || name === OFFSETS_TOPIC || filteredName(name) !== undefined)
     return missing;
-  return services.storage.createTopic(topicInTenant(principal, name), { validateOnly: true }).then(
+  return createTopicFor(services, topicInTenant(principal, name), { mode: 'create', validateOnly: true }).then(
     () => missing,
     (error: unknown) =>
       isStorageError(error, 'TOPIC_INVALID') && !isShardLimitError(error) ? failureOf(error, logger) : missing,

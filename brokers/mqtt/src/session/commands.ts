@@ -127,6 +127,12 @@ export interface ListCommand extends SessionQuery {
   readonly to: Reply<readonly SessionInfo[]>;
 }
 
+export interface NamesCommand {
+  readonly type: 'names';
+  readonly names: ReadonlySet<string>;
+  readonly to: Reply<readonly string[]>;
+}
+
 export interface DescribeCommand {
   readonly type: 'describe';
   readonly client: string;
@@ -141,6 +147,7 @@ export type SessionCommand =
   | UsersCommand
   | LiveGatewaysCommand
   | ListCommand
+  | NamesCommand
   | DescribeCommand;
 
 export interface DueWill {

@@ -19,6 +19,17 @@ export function listSessions(sessions: Sessions, { most, search, after, isOwnerl
   });
 }
 
+/** Those of the names that a filter of a persistent session matches. No name has a `/`. */
+export function subscribedNames(sessions: Sessions, names: ReadonlySet<string>): string[] {
+  const found = new Set<string>();
+  for (const written of sessions.filters()) {
+    const [, level = ''] = /^(?:\$share\/[^/]+\/)?([^/]+)(?:\/#)?$/.exec(written) ?? [];
+    if (level === '#' || level === '+') return [...names];
+    if (names.has(level)) found.add(level);
+  }
+  return [...found];
+}
+
 export function describeSession(sessions: Sessions, clientId: string): SessionDetails | undefined {
   const session = sessions.get(clientId);
   if (session === undefined || session.isBrief === true) return undefined;

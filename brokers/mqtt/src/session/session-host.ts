@@ -182,6 +182,19 @@ export class SessionHost {
     return first.page().map(([, session]) => session);
   }
 
+  /** Those of the names to which a session in this node's shards subscribes. @throws as {@link connect} */
+  async subscribedNames(names: ReadonlySet<string>): Promise<readonly string[]> {
+    if (!this.isUsed || names.size === 0) return [];
+    const pace = new Pace(this.#options.clock, TIME_SLICE_MS);
+    const found = new Set<string>();
+    for (const shard of (await this.#host.open()).shards()) {
+      const some = await this.#host.request<readonly string[]>({ shard }, (to) => ({ type: 'names', names, to }));
+      for (const name of some) found.add(name);
+      await pace.turn();
+    }
+    return [...found];
+  }
+
   /** Finds a persistent session in the shards that this node owns. @throws as {@link connect} */
   async describe(client: string): Promise<SessionDetails | undefined> {
     if (!this.isUsed) return undefined;

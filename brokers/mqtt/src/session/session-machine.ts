@@ -14,7 +14,7 @@ import type { ClientCommand, Command, ConnectCommand, SessionCommand } from './c
 import { connect } from './connect-step.ts';
 import { advance, disconnectDeadGateways, leave, wakeSessionsOfDeletedUsers } from './disconnect-steps.ts';
 import { dueWills, publishWill } from './due-wills.ts';
-import { describeSession, listSessions } from './listing.ts';
+import { describeSession, listSessions, subscribedNames } from './listing.ts';
 import type { SessionCallbacks } from './session-callbacks.ts';
 import { Sessions } from './sessions.ts';
 import { StepContext } from './step-context.ts';
@@ -46,6 +46,7 @@ export function sessionMachine(callbacks: SessionCallbacks): Machine<Sessions, S
       else if (command.type === 'users') wakeSessionsOfDeletedUsers(sessions, now, callbacks);
       else if (command.type === 'living') disconnectDeadGateways(sessions, command, now);
       else if (command.type === 'list') context.answer(command.to, listSessions(sessions, command));
+      else if (command.type === 'names') context.answer(command.to, subscribedNames(sessions, command.names));
       else if (command.type === 'describe') context.answer(command.to, describeSession(sessions, command.client));
       else handleClientCommand(sessions, command, now, context, callbacks);
       return context;

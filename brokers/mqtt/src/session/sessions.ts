@@ -26,6 +26,7 @@ const DUE_TIME_POSITION = 11;
 const WILL_PREFIX = '\u0001';
 /** Matches the session's user in an encoded row. Quotes within strings are escaped, so nothing else matches. */
 const USER_PATTERN = /"user":("(?:[^"\\]|\\.)*")/;
+const FILTER_PATTERN = /"filter":"([^"\\]*)"/g;
 
 /**
  * The sessions of one shard of `__sessions`, built from its records. Most are offline, and stay encoded until their
@@ -166,6 +167,12 @@ export class Sessions {
   *kept(search: string, isOwnerless = false): Iterable<string> {
     for (const [client, row] of this.#rows)
       if (client.includes(search) && !(isOwnerless && USER_PATTERN.test(row)) && isKept(row)) yield client;
+  }
+
+  /** The topic filters of all sessions, except some that have escaped characters. No row is decoded for this. */
+  *filters(): Iterable<string> {
+    for (const row of this.#rows.values()) for (const [, filter = ''] of row.matchAll(FILTER_PATTERN)) yield filter;
+    for (const { filters } of this.#extras.values()) for (const { filter } of filters.values()) yield filter;
   }
 
   #schedule(client: string, row: string): void {

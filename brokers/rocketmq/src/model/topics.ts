@@ -1,4 +1,4 @@
-import { createdBy, reportAutoCreated } from '@robustmq/broker-common/internal';
+import { createTopicFor, reportAutoCreated, type TopicRequest } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
   isStorageError,
@@ -50,7 +50,7 @@ export class Topics {
     if (known === undefined) {
       // permission on a group allows auto-creating its retry topic, but not choosing the queue count
       this.#callers.requireTopic(caller, groupOfRetryTopic(name) === undefined ? 'create' : 'alter', name);
-      const made = await this.make(name, queues, caller);
+      const made = await this.make(name, { creator: caller.principal, overrides: { shards: queues } });
       await this.#callers.changed(
         caller,
         'create',
@@ -112,22 +112,19 @@ export class Topics {
     const isRetry = groupOfRetryTopic(name) !== undefined;
     const isOn = isRetry || (config.autoCreateTopics && storage.topicDefaults.autoCreate);
     if (!isOn || !this.#callers.mayAccessTopic(caller, 'create', name)) throwTopicNotFound(name);
-    const planned = isRetry ? undefined : await this.make(name, undefined, caller, true);
-    const shards = planned?.origins.shards === 'default' && planned.shards === 1 ? DEFAULT_QUEUES : undefined;
-    return reportAutoCreated(this.#ctx.authorizer, caller.principal, await this.make(name, shards, caller));
+    const defaultShards = !isRetry && storage.topicDefaults.settings.shards === 1 ? DEFAULT_QUEUES : undefined;
+    const topic = await this.make(name, { creator: caller.principal, defaultShards });
+    return reportAutoCreated(this.#ctx.authorizer, caller.principal, topic);
   }
 
   /** Creates the topic without a permission check, or returns it if another client created it first. */
-  async make(name: string, shards?: number, caller?: Caller, validateOnly = false): Promise<Topic> {
-    const { storage } = this.#ctx;
-    const stored = topicNameOf(name);
+  async make(name: string, request?: Omit<TopicRequest, 'mode'>): Promise<Topic> {
     try {
-      const overrides = createdBy(this.#ctx, caller?.principal, stored, shards === undefined ? {} : { shards });
-      return await storage.createTopic(stored, { overrides, validateOnly });
+      return await createTopicFor(this.#ctx, topicNameOf(name), { ...request, mode: 'ensure' });
     } catch (error) {
-      if (isStorageError(error, 'TOPIC_MIRRORED')) throw new RocketError('TOPIC_NOT_FOUND', messageWithHint(error));
-      if (!isStorageError(error, 'TOPIC_EXISTS')) throw error;
-      return await storage.ensureTopic(stored);
+      throw isStorageError(error, 'TOPIC_MIRRORED')
+        ? new RocketError('TOPIC_NOT_FOUND', messageWithHint(error))
+        : error;
     }
   }
 

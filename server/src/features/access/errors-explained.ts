@@ -35,6 +35,11 @@ export const ERRORS: Explanations = {
       "MQTT clients of this node publish to the name of a topic. A user's MQTT rights match the name but do not cover that topic, so the user misses these messages.",
     todo: 'Add a rule that allows or denies `read` on the topic to those users.',
   },
+  MQTT_NAME_LEFT: {
+    means:
+      "The topic's creator could not read and write the MQTT name of the same spelling, or a dead letter or an import created it. MQTT messages under that name therefore go to the catch-all topic, and the topic's Kafka, AMQP and RocketMQ consumers miss them.",
+    todo: 'To store them in the topic, create it again as an administrator, or add the mapping `{match: NAME, topic: NAME}`. To keep the two apart, map the name to another topic.',
+  },
   RULES_OUTDATED: {
     means:
       'The node has been isolated for longer than access.maxRuleAgeMs. It may have missed revocations, so it refuses all clients.',

@@ -1,4 +1,4 @@
-import { AmqpPermissions, CatchAllNames, TimeBudget } from '@robustmq/broker-common/internal';
+import { AmqpPermissions, CatchAllNames, leavesMqttPublishers, TimeBudget } from '@robustmq/broker-common/internal';
 import { servicesOf } from '@robustmq/core/internal';
 import type { AdminContext } from '../../admin/context.ts';
 import type { NodeParts } from '../../node/node-parts.ts';
@@ -23,6 +23,16 @@ export function warnOfSharedNames(context: AdminContext, parts: NodeParts): void
         await budget.turn();
       }
       return found;
+    },
+  });
+  warnOfNames(parts, {
+    code: 'MQTT_NAME_LEFT',
+    text: 'MQTT messages with the names of these topics go to the catch-all topic, because their creators had no rights to those MQTT names',
+    search: async () => {
+      const names = servicesOf(context.storage()).get(CatchAllNames);
+      return [...context.storage().topics()]
+        .filter((topic) => leavesMqttPublishers(topic) || names?.bypassed.has(topic))
+        .flatMap(({ name }) => (names?.mayHold({ name: names.topic, internal: false }, name) ? name : []));
     },
   });
 }

@@ -1,4 +1,4 @@
-import { autoCreateTopic } from '@robustmq/broker-common/internal';
+import { autoCreateTopic, createTopicFor } from '@robustmq/broker-common/internal';
 import type { StorageAdapter, Topic } from '@robustmq/core';
 import type { FastifyRequest } from 'fastify';
 import { allow } from '../../admin/allow.ts';
@@ -9,7 +9,9 @@ import { allow } from '../../admin/allow.ts';
  */
 export async function topicToWrite(request: FastifyRequest, storage: StorageAdapter, name: string): Promise<Topic> {
   const { client, server } = request;
-  if (storage.topic(name) !== undefined || client === undefined) return storage.ensureTopic(name);
+  const known = storage.topic(name);
+  if (known !== undefined) return known;
+  if (client === undefined) return createTopicFor({ storage }, name, { mode: 'auto', claim: {} });
   allow(request, 'create', name);
   return autoCreateTopic({ storage, authorizer: server.access }, client, name);
 }

@@ -1,8 +1,10 @@
 import type { NodeFeature } from '../../node/node-parts.ts';
 import { layoutRoutes } from './layout-routes.ts';
+import { warnOfStartOrder } from './start-order-warnings.ts';
 import { topicRoutes } from './topic-routes.ts';
 
-export const feature: NodeFeature = (app, context) => {
+export const feature: NodeFeature = (app, context, parts) => {
   topicRoutes(app, context);
   layoutRoutes(app, context);
+  warnOfStartOrder(context, parts);
 };

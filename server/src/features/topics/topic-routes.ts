@@ -1,4 +1,9 @@
-import { createdBy, deadLetterAuthorAnnotation, requestedMessageBytes } from '@robustmq/broker-common/internal';
+import {
+  createTopicFor,
+  deadLetterAuthorAnnotation,
+  requestedMessageBytes,
+  withSharing,
+} from '@robustmq/broker-common/internal';
 import {
   type JsonSchema,
   type SegmentInfo,
@@ -125,14 +130,11 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
       const { name, settings, validateOnly } = request.body;
       allow(request, 'create', name);
       for (const extension of context.topicExtensions) await extension.check?.(request, name, settings ?? {});
-      const topic = await context.storage().createTopic(name, {
-        overrides: createdBy(
-          { storage: context.storage(), authorizer: context.access },
-          request.client,
-          name,
-          withDeadLetterAuthor(request, context, settings ?? {}),
-        ),
-        ...(validateOnly === undefined ? {} : { validateOnly }),
+      const topic = await createTopicFor({ storage: context.storage(), authorizer: context.access }, name, {
+        mode: 'create',
+        creator: request.client,
+        overrides: withDeadLetterAuthor(request, context, settings ?? {}),
+        validateOnly,
       });
       return reply.code(validateOnly === true ? 200 : 201).send(await describeChanged(context, topic, request.query));
     },
@@ -177,7 +179,11 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
     async (request) => {
       const { settings = {}, ...options } = request.body;
       for (const extension of context.topicExtensions) await extension.check?.(request, request.params.name, settings);
-      const changes = withDeadLetterAuthor(request, context, settings);
+      const changes = withSharing(
+        context.storage(),
+        request.params.name,
+        withDeadLetterAuthor(request, context, settings),
+      );
       const before = context.storage().topic(request.params.name);
       const topic = await context.storage().alterTopic(request.params.name, changes, options);
       return describeChanged(context, topic, request.query, before && (await moveWarnings(context, before, topic)));

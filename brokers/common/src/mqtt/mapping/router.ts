@@ -1,6 +1,5 @@
 import {
   type Authorizer,
-  isStorageError,
   type Principal,
   type RecordToWrite,
   RobustError,
@@ -9,7 +8,8 @@ import {
   type Topic,
 } from '@robustmq/core';
 import { servicesOf, wouldAllow } from '@robustmq/core/internal';
-import { reportAutoCreated } from '../../access/created-topics.ts';
+import { mappedTopicsOf } from '../../topics/configured-topics.ts';
+import { createTopicFor, reportAutoCreated } from '../../topics/create-topic.ts';
 import { CatchAllNames, leavesMqttName, leavesMqttPublishers } from '../../topics/name-claims.ts';
 import { shardOf } from '../../topics/partitioner.ts';
 import { priorityShardOf } from '../../topics/priority-shard.ts';
@@ -49,7 +49,13 @@ export class TopicRouter {
 
   /** If a topic has left its name to MQTT, `isMqttOnly` chooses between the two. By default the client's rights do. */
   destination(name: string, client?: Principal, isMqttOnly?: boolean): Destination {
-    return this.#mapping.destination(name, (topic) => this.#takesName(topic, client, isMqttOnly));
+    return this.#mapping.destination(name, () => {
+      const topic = this.#storage.topic(name);
+      if (topic?.internal !== false) return false;
+      if (this.#takesName(topic, client, isMqttOnly)) return true;
+      this.#names?.bypassed.add(topic);
+      return false;
+    });
   }
 
   /** Chooses the shard by the record's key, as Kafka's clients do, or by the MQTT name if the record has no key. */
@@ -59,11 +65,10 @@ export class TopicRouter {
     return this.#storage.shard(topic, index);
   }
 
-  /** Whether a topic of this name exists, and receives what the client publishes under that name. */
-  #takesName(name: string, client: Principal | undefined, isMqttOnly: boolean | undefined): boolean {
-    const topic = this.#storage.topic(name);
+  /** Whether the topic receives what the client publishes under its name. */
+  #takesName(topic: Topic, client: Principal | undefined, isMqttOnly: boolean | undefined): boolean {
+    const { name } = topic;
     const authorizer = this.#authorizer;
-    if (topic?.internal !== false) return false;
     if (!leavesMqttName(topic)) return true;
     if (isMqttOnly !== undefined) return !isMqttOnly;
     if (authorizer === undefined || client === undefined) return !leavesMqttPublishers(topic);
@@ -88,22 +93,16 @@ export class TopicRouter {
     return reportAutoCreated(authorizer, client, await this.#createOnce(destination));
   }
 
-  #createOnce({ topic, shards }: Destination): Promise<Topic> {
+  #createOnce({ topic }: Destination): Promise<Topic> {
     let creating = this.#creating.get(topic);
     if (creating === undefined) {
-      creating = this.#createTopic(topic, shards).finally(() => this.#creating.delete(topic));
+      const shards = mappedTopicsOf(this.#mapping).get(topic);
+      const request = shards ? ({ mode: 'ensure', overrides: { shards } } as const) : ({ mode: 'auto' } as const);
+      creating = createTopicFor({ storage: this.#storage }, topic, { ...request, claim: {} }).finally(() =>
+        this.#creating.delete(topic),
+      );
       this.#creating.set(topic, creating);
     }
     return creating;
-  }
-
-  async #createTopic(name: string, shards: number | undefined): Promise<Topic> {
-    if (shards === undefined) return this.#storage.ensureTopic(name);
-    try {
-      return await this.#storage.createTopic(name, { overrides: { shards } });
-    } catch (error) {
-      if (!isStorageError(error, 'TOPIC_EXISTS')) throw error;
-      return this.#storage.ensureTopic(name); // it was created concurrently
-    }
   }
 }

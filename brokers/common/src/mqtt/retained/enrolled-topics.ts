@@ -9,6 +9,7 @@ import {
 } from '@robustmq/core';
 import type { KeyIndex } from '../../log/key-index.ts';
 import { followTopics } from '../../topics/follow-topics.ts';
+import { RETAINED_ANNOTATION } from '../../topics/name-claims.ts';
 import { shardOf } from '../../topics/partitioner.ts';
 import { waitForTopic } from '../../topics/wait-for-topic.ts';
 import { type CopyWaitRequest, RemoteCopies } from './remote-copies.ts';
@@ -16,11 +17,6 @@ import { RetainedCopy, type RetainedCopyOptions } from './retained-copy.ts';
 import type { SourceId } from './retained-records.ts';
 import { RETAINED_SINCE } from './retained-source.ts';
 
-/**
- * The annotation that enrols a topic, so that its retained messages are copied into `__retained`. Other topics are
- * never scanned for them.
- */
-const ANNOTATION = 'mqtt.retained';
 const RETRY_MS = 100;
 /**
  * How long to wait for this node to learn that a topic is enrolled for copying, since other nodes may learn it first.
@@ -33,7 +29,7 @@ interface Options extends RetainedCopyOptions {
 }
 
 export function isEnrolled({ annotations }: Topic): boolean {
-  return annotations?.[ANNOTATION] !== undefined;
+  return annotations?.[RETAINED_ANNOTATION] !== undefined;
 }
 
 /** The topics whose retained messages are copied into `__retained`, and the jobs that copy them. */
@@ -181,7 +177,7 @@ export class EnrolledTopics {
     const { storage, clock } = this.#options;
     for (;;)
       try {
-        const annotations = { [ANNOTATION]: 'true', [RETAINED_SINCE]: String(clock.wall()) };
+        const annotations = { [RETAINED_ANNOTATION]: 'true', [RETAINED_SINCE]: String(clock.wall()) };
         this.#onTopicChanged(await storage.alterTopic(name, { annotations }));
         return;
       } catch (error) {

@@ -1,0 +1,188 @@
+/** What a queue leaves to other protocols, and what `status` says about topics that a client has shaped. */
+import { holdOn } from '@robustmq/core/internal';
+import { MemoryMeta } from '@robustmq/core/testing';
+import { expect, test } from 'vitest';
+import { CODES } from '../../../test/support/remoting-wire.ts';
+import { channelOn, drainQueue, http, PASSWORD, send } from '../amqp/clients.ts';
+import { run, withNodes } from '../engine-nodes.ts';
+import { portOf, withNode } from '../node-fixture.ts';
+import { afterTrimming, connectMqtt, kafkaOn, SESSION, withRocket } from './clients.ts';
+
+const sets = ['brokers.amqp.port=0', 'brokers.amqp.keepAcknowledgedMs=0'];
+const MAPPING = 'brokers.mqtt.mappings=[{ match: "sensors/#", topic: sensors, shards: 8 }]';
+const THIRTY_DAYS = 30 * 86_400_000;
+
+/** The quoted entries of a warning. */
+const listed = (node, code) => async () =>
+  new RegExp(`${code}.*`).exec(await run(node, 'status'))?.[0].match(/(?<=[:,] ")[^"]+/g) ?? [];
+const stored = async ({ storage }, name) =>
+  (await Promise.all(storage.shards(storage.topic(name)).map((shard) => shard.offsets()))).reduce(
+    (sum, { logStart, committed }) => sum + committed - logStart,
+    0,
+  );
+
+async function work(channel, queue, options) {
+  await channel.assertQueue(queue, options);
+  await send(channel, '', queue, 'job');
+  expect(await drainQueue(channel, queue)).toEqual(['job']);
+}
+
+test('a work queue frees its messages and its topic under a rule that does not share it', () => {
+  const rules = [
+    { match: 'fast', segment: { bytes: 2 ** 21 } },
+    { match: 'reply.*', retention: { ms: THIRTY_DAYS } },
+    { match: '*', shards: 2, retention: { ms: THIRTY_DAYS }, cleanup: 'compact' },
+  ];
+  return withNode({ sets: [...sets, `topics=${JSON.stringify(rules)}`] }, async (node) => {
+    const channel = await channelOn(node);
+    const queues = { jobs: {}, fast: {}, 'reply.1': { expires: 3_600_000 }, 'reply.kept': {} };
+    for (const [name, options] of Object.entries(queues)) await work(channel, name, options);
+    expect(node.storage.topic('jobs')).toMatchObject({ shards: 2, settings: { retention: { ms: THIRTY_DAYS } } });
+    await afterTrimming({ node });
+    await expect.poll(() => Promise.all(Object.keys(queues).map((name) => stored(node, name)))).toEqual([0, 0, 0, 1]);
+    for (const name of Object.keys(queues)) await channel.deleteQueue(name);
+    await expect.poll(() => Object.keys(queues).filter((name) => node.storage.topic(name))).toEqual(['reply.kept']);
+  });
+});
+
+test("a stream without limits follows a mapped topic's retention, and one with limits does not shorten it", () => {
+  const rule = 'topics=[{ match: "se*", retention: { ms: 1 } }, { match: long, retention: { ms: 30d } }]';
+  return withNode({ sets: [...sets, MAPPING, rule, 'storage.maintenanceIntervalMs=20'] }, async (node) => {
+    const channel = await channelOn(node);
+    const streams = { long: { 'x-max-age': '1s' }, seen: { 'x-max-age': '1h' }, sensors: {} };
+    for (const [name, limits] of Object.entries(streams)) {
+      await channel.assertQueue(name, { arguments: { 'x-queue-type': 'stream', ...limits } });
+      await send(channel, '', name, 'record');
+    }
+    await expect.poll(() => stored(node, 'sensors')).toBe(0);
+    expect([await stored(node, 'seen'), node.storage.topic('long').settings.retention.ms]).toEqual([1, THIRTY_DAYS]);
+  });
+});
+
+test('deleting a queue deletes no retained message', () =>
+  withNode({ sets }, async (node) => {
+    const [channel, device] = [await channelOn(node), await connectMqtt({ node })];
+    await channel.assertQueue('door');
+    await device.publishAsync('door', 'open', { qos: 1, retain: true });
+    await channel.deleteQueue('door');
+    await expect.poll(() => holdOn(node.storage.topic('door') ?? {})).toBeUndefined();
+    await device.subscribeAsync('door');
+    await expect.poll(() => device.got, { timeout: 5000 }).toEqual(['open']);
+    expect(await channel.assertQueue('door')).toMatchObject({ messageCount: 0 });
+    await device.endAsync();
+  }));
+
+test(
+  "every node warns of a work queue's other readers, until its topic has a retention",
+  () =>
+    withNodes(new MemoryMeta(), async ({ start }) => {
+      const rocket = ['brokers.rocketmq.port=0', 'brokers.rocketmq.remoting.port=0'];
+      const [node, other] = [await start(1, ...sets, ...rocket), await start(2, ...sets, ...rocket)];
+      const channel = await channelOn(node);
+      const shared = ['by-group', 'by-queue', 'by-rocket', 'by-session'];
+      for (const name of ['alone', ...shared]) await work(channel, name);
+      const admin = kafkaOn({ node }).admin();
+      await admin.connect();
+      await admin.setOffsets({ groupId: 'g', topic: 'by-group', partitions: [{ partition: 0, offset: '1' }] });
+      await http(node, 'POST v1/queues/workers/receive', { topic: 'by-queue', waitMs: 0 });
+      const position = { consumerGroup: 'billing', topic: 'by-rocket', queueId: 0, commitOffset: 1 };
+      await withRocket({ node }, (wire) => wire.must(CODES.commitOffset, position));
+      const session = await connectMqtt({ node }, SESSION);
+      await session.subscribeAsync(['by-session', 'alone/+'], { qos: 1 });
+      await session.endAsync();
+      for (const each of [node, other]) await expect.poll(listed(each, 'QUEUE_DELETES_SHARED_RECORDS')).toEqual(shared);
+
+      const configEntries = [{ name: 'retention.ms', value: `${THIRTY_DAYS}` }];
+      await admin.alterConfigs({ resources: [{ type: 2, name: 'by-group', configEntries }] });
+      await admin.disconnect();
+      for (const name of shared.slice(1)) await run(node, `topic alter ${name} --retention 7d`);
+      await expect.poll(listed(node, 'QUEUE_DELETES_SHARED_RECORDS')).toEqual([]);
+      const before = await Promise.all(shared.map((name) => stored(node, name)));
+      for (const name of shared) await work(channel, name);
+      await afterTrimming({ node });
+      for (const name of shared) await channel.deleteQueue(name);
+      for (const [at, name] of shared.entries()) expect(await stored(node, name)).toBe(before[at] + 1);
+    }),
+  120_000,
+);
+
+test('topics from before their configuration stay as they are, and the commands in status repair them', () =>
+  withNodes(undefined, async ({ start }) => {
+    const before = await start(1, ...sets);
+    for (const name of ['sensors', 'orders', 'jobs']) await work(await channelOn(before), name);
+    await http(before, 'POST v1/topics/meters/records', { records: [{ value: 'a' }] });
+    await run(before, 'topic create chosen --shards 2');
+    await before.stop();
+    const mappings = ['sensors', 'meters', 'chosen'].map((topic) => ({ match: `${topic}/#`, topic, shards: 8 }));
+    const rules = 'topics=[{ match: sensors, retention: { ms: 30d } }, { match: orders, retention: { ms: 30d } }]';
+    const node = await start(1, ...sets, rules, `brokers.mqtt.mappings=${JSON.stringify(mappings)}`);
+    const commands = listed(node, 'TOPIC_SHAPED_BY_CLIENT');
+    await expect
+      .poll(async () => (await commands()).map((line) => line.split(' ')[3]).sort())
+      .toEqual(['meters', 'orders', 'sensors']);
+    const channel = await channelOn(node);
+    await work(channel, 'sensors');
+    await expect.poll(() => stored(node, 'sensors')).toBe(0);
+
+    for (const line of await commands()) await run(node, line.replace('robust-server ', ''));
+    await expect.poll(commands).toEqual([]);
+    expect(['sensors', 'meters', 'chosen'].map((name) => node.storage.topic(name).shards)).toEqual([8, 8, 2]);
+    for (const name of ['sensors', 'orders']) {
+      expect(node.storage.topic(name).settings.retention.ms).toBe(THIRTY_DAYS);
+      await work(channel, name);
+      await afterTrimming({ node });
+      await channel.deleteQueue(name);
+      expect(await stored(node, name)).toBeGreaterThan(0);
+    }
+  }));
+
+test('a node without MQTT creates a mapped topic as the mapping says, also while the node with MQTT is down', () =>
+  withNodes(new MemoryMeta(), async ({ start }) => {
+    const node = await start(1, ...sets, 'brokers.mqtt.enabled=false');
+    expect(portOf(node, 'mqtt')).toBe(0);
+    const withMqtt = await start(2, ...sets, MAPPING);
+    await withMqtt.stop();
+    await work(await channelOn(node), 'sensors');
+    await afterTrimming({ node });
+    expect([node.storage.topic('sensors').shards, await stored(node, 'sensors')]).toEqual([8, 1]);
+  }));
+
+test('a refusal names each right that the recipe in the manual gives', () =>
+  withNode({ sets: [...sets, MAPPING, 'access.anonymous=admin'] }, async (node) => {
+    await http(node, 'POST v1/topics/sensors/records', { records: [{ value: 'a' }] });
+    await http(node, 'PUT v1/users/app', { role: 'none', password: PASSWORD });
+    await http(node, 'PUT permissions/%2F/app', { configure: '.*', write: '.*', read: '.*' });
+    const attempts = [
+      ['create', (channel) => channel.assertQueue('sensors')],
+      ['alter-configs', (channel) => channel.assertQueue('sensors')],
+      [
+        'write',
+        (channel) =>
+          send(channel, '', 'sensors', 'a').catch(async () => Promise.reject(new Error(await channel.failed))),
+      ],
+      ['read', (channel) => channel.get('sensors')],
+      ['delete', (channel) => channel.deleteQueue('sensors')],
+    ];
+    for (const [right, attempt] of attempts) {
+      await expect(attempt(await channelOn(node, { user: 'app' }))).rejects.toThrow(
+        new RegExp(`403.*(needs|rule for) ${right}\\b`),
+      );
+      await run(node, `acl add allow app ${right} topic sensors`);
+    }
+    for (const [, attempt] of attempts) await attempt(await channelOn(node, { user: 'app' }));
+  }));
+
+test("status names the topics that do not get their MQTT names because of their creator's rights", () =>
+  withNode({ sets: [...sets, 'access.anonymous=admin'] }, async (node) => {
+    for (const user of ['app', 'device'])
+      await http(node, `PUT v1/users/${user}`, { role: 'none', password: PASSWORD });
+    for (const name of ['alarms', 'meters', 'private']) await run(node, `acl add allow app create topic ${name}`);
+    await run(node, 'acl add allow device read mqtt-topic alarms --mqtt-only');
+    await run(node, 'acl add allow device write mqtt-topic meters --mqtt-only');
+    for (const name of ['alarms', 'meters', 'private']) await http(node, 'POST v1/topics', { name }, 'app');
+    await expect.poll(listed(node, 'MQTT_NAME_LEFT')).toEqual(['alarms']);
+    const device = await connectMqtt({ node, user: 'device' });
+    await device.publishAsync('meters', '1', { qos: 1 });
+    await device.endAsync();
+    await expect.poll(listed(node, 'MQTT_NAME_LEFT')).toEqual(['alarms', 'meters']);
+  }));
