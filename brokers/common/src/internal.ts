@@ -118,12 +118,15 @@ export {
 export { MAX_PRIORITY_ANNOTATION, priorityShardOf } from './topics/priority-shard.ts';
 export {
   CREATED_FOR_ANNOTATION,
+  DELETED_QUEUE,
   endsWithQueue,
+  FOLLOWS_ANNOTATION,
   isWorkQueueTopic,
   repairFlags,
   SHARED_TOPIC,
   SUSPENSION_ANNOTATION,
   TEMPORARY_ANNOTATION,
+  wasKeptForRetained,
   withSharing,
 } from './topics/queue-topics.ts';
 export { waitForTopic } from './topics/wait-for-topic.ts';

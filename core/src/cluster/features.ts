@@ -208,7 +208,7 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
  * What this release writes into its node's row. Direct writes are recorded in each engine's directory, not in Meta.
  * `qos2-copies` changes only a request between MQTT brokers. Without `numbered-generations`, a node needs each
  * generation of a store under the plain name too. Without `queue-rules`, it matches topic rules only against a
- * topic's own name.
+ * topic's own name. Without `stream-shards`, its AMQP streams read only shard 0.
  */
 export const NODE_FEATURES: readonly string[] = [
   ...Object.keys(FEATURES),
@@ -216,6 +216,7 @@ export const NODE_FEATURES: readonly string[] = [
   'qos2-copies',
   'numbered-generations',
   'queue-rules',
+  'stream-shards',
 ];
 
 /** Commit a633bc55 has these features, but does not list them. It is the first release that lists `tables`. */

@@ -8,7 +8,7 @@ import { queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from './separate-queues.t
 import { defaultsOf, globMatches, ruleOf } from './settings.ts';
 import type { TopicTable } from './table.ts';
 
-/** Reports the settings that do not reach an AMQP queue because it is stored in a separate topic. */
+/** Reports the settings that do not reach an AMQP queue in its separate topic, and what older nodes miss. */
 export function separateQueueWarnings(table: TopicTable, cluster: Cluster | undefined): Notice[] {
   const { rules, defaults } = table.policy;
   const older = [...(cluster?.nodes() ?? [])].find(([, row]) => row.state === 'up' && !supports(row, 'queue-rules'));
@@ -39,7 +39,17 @@ export function separateQueueWarnings(table: TopicTable, cluster: Cluster | unde
       detail: `the AMQP queue ${queueOfSeparateTopic(topic) ?? topic} does not get the dead letters that go to the topic ${topic}. If its consumers should read them, set deadLetterTopic: ${remedy}`,
     }),
   );
+  warnings.push(...streamWarnings(table, cluster));
   if (differing.length === 0) return warnings;
   const detail = `it runs an older release, which does not apply the rule for a queue's name to these topics: ${listOfTopics(differing)}. Upgrade it, or add rules for the topics' own names`;
   return [...warnings, { code: 'RULES_DIFFER', where: `node ${older?.[0]}`, detail }];
+}
+
+function streamWarnings(table: TopicTable, cluster: Cluster | undefined): Notice[] {
+  const older = [...(cluster?.nodes() ?? [])].find(([, row]) => row.state === 'up' && !supports(row, 'stream-shards'));
+  const streams = [...(older === undefined ? [] : table.rows())]
+    .filter(({ name, shards }) => shards > 1 && getTopicHold(table.get(name)?.topic ?? {})?.retention !== undefined)
+    .map(({ name }) => name);
+  const detail = `it runs an older release, whose AMQP consumers get only shard 0 of these streams: ${listOfTopics(streams)}`;
+  return streams.length === 0 ? [] : [{ code: 'STREAM_SHARDS_MISSED', where: `node ${older?.[0]}`, detail }];
 }

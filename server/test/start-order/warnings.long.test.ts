@@ -1,5 +1,6 @@
 /** What a queue leaves to other protocols, and what `status` says about topics that a client has shaped. */
-import { holdOn } from '@robustmq/core/internal';
+import { systemRandom } from '@robustmq/core';
+import { holdOn, nodeCodec } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { CODES } from '../../../test/support/remoting-wire.ts';
@@ -15,6 +16,8 @@ const THIRTY_DAYS = 30 * 86_400_000;
 /** The quoted entries of a warning. */
 const listed = (node, code) => async () =>
   new RegExp(`${code}.*`).exec(await run(node, 'status'))?.[0].match(/(?<=[:,] ")[^"]+/g) ?? [];
+const repairsOn = (node) => async () =>
+  (await run(node, 'status')).match(/robust-server topic alter [^;\n]+?(?=;|$| \()/gm) ?? [];
 const stored = async ({ storage }, name) =>
   (await Promise.all(storage.shards(storage.topic(name)).map((shard) => shard.offsets()))).reduce(
     (sum, { logStart, committed }) => sum + committed - logStart,
@@ -69,6 +72,8 @@ test('deleting a queue deletes no retained message', () =>
     await device.subscribeAsync('door');
     await expect.poll(() => device.got, { timeout: 5000 }).toEqual(['open']);
     expect(await channel.assertQueue('door')).toMatchObject({ messageCount: 0 });
+    await work(channel, 'door');
+    await expect.poll(() => stored(node, 'door')).toBe(0);
     await device.endAsync();
   }));
 
@@ -95,7 +100,8 @@ test(
       const configEntries = [{ name: 'retention.ms', value: `${THIRTY_DAYS}` }];
       await admin.alterConfigs({ resources: [{ type: 2, name: 'by-group', configEntries }] });
       await admin.disconnect();
-      for (const name of shared.slice(1)) await run(node, `topic alter ${name} --retention 7d`);
+      const flags = ['--retention 7d', '--retention never', '--retention-bytes 1GiB'];
+      for (const [at, name] of shared.slice(1).entries()) await run(node, `topic alter ${name} ${flags[at]}`);
       await expect.poll(listed(node, 'QUEUE_DELETES_SHARED_RECORDS')).toEqual([]);
       const before = await Promise.all(shared.map((name) => stored(node, name)));
       for (const name of shared) await work(channel, name);
@@ -116,7 +122,7 @@ test('topics from before their configuration stay as they are, and the commands 
     const mappings = ['sensors', 'meters', 'chosen'].map((topic) => ({ match: `${topic}/#`, topic, shards: 8 }));
     const rules = 'topics=[{ match: sensors, retention: { ms: 30d } }, { match: orders, retention: { ms: 30d } }]';
     const node = await start(1, ...sets, rules, `brokers.mqtt.mappings=${JSON.stringify(mappings)}`);
-    const commands = listed(node, 'TOPIC_SHAPED_BY_CLIENT');
+    const commands = repairsOn(node);
     await expect
       .poll(async () => (await commands()).map((line) => line.split(' ')[3]).sort())
       .toEqual(['meters', 'orders', 'sensors']);
@@ -186,3 +192,84 @@ test("status names the topics that do not get their MQTT names because of their 
     await device.endAsync();
     await expect.poll(listed(node, 'MQTT_NAME_LEFT')).toEqual(['alarms', 'meters']);
   }));
+
+const stream = (more) => ({ arguments: { 'x-queue-type': 'stream', ...more } });
+
+test('a queue or stream that is declared again on a shared topic starts empty, and may have other arguments', () =>
+  withNode(
+    { sets: [...sets, 'access.anonymous=admin', 'topics=[{ match: "pay*", retention: { ms: 30d } }]'] },
+    async (node) => {
+      const channel = await channelOn(node);
+      await channel.assertQueue('pay', stream());
+      await send(channel, '', 'pay', 'old');
+      await channel.deleteQueue('pay');
+      expect(await channel.assertQueue('pay', stream())).toMatchObject({ messageCount: 0 });
+      await channel.deleteQueue('pay');
+      await http(node, 'PUT v1/users/app', { role: 'write', password: PASSWORD });
+      const limiting = (await channelOn(node, { user: 'app' })).assertQueue('pay', {
+        maxLength: 1,
+        overflow: 'reject-publish',
+      });
+      await expect(limiting).rejects.toThrow('needs alter-configs');
+      await work(channel, 'pay', { maxPriority: 5 });
+      expect(await stored(node, 'pay')).toBe(2);
+    },
+  ));
+
+test('a compacted topic takes the messages and dead letters of its queue, although they have no key', () =>
+  withNode({ sets: [...sets, 'topics=[{ match: "state*", cleanup: compact }]'] }, async (node) => {
+    const channel = await channelOn(node);
+    await work(channel, 'state');
+    await channel.assertQueue('jobs', { messageTtl: 0, deadLetterExchange: '', deadLetterRoutingKey: 'state' });
+    for (const text of 'ab') await send(channel, '', 'jobs', text);
+    await expect.poll(async () => (await channel.checkQueue('state')).messageCount).toBe(2);
+    expect([await drainQueue(channel, 'state'), node.storage.topic('state').settings.cleanup]).toEqual([
+      ['a', 'b'],
+      'compact',
+    ]);
+  }));
+
+test("a stream's limits apply under a rule without a retention, and a repaired stream follows a configured one", () =>
+  withNodes(undefined, async ({ start }) => {
+    const before = await start(1, ...sets);
+    await (await channelOn(before)).assertQueue('short', stream());
+    await (await channelOn(before)).assertQueue('short.reply', { expires: 3_600_000 });
+    await before.stop();
+    const node = await start(
+      1,
+      ...sets,
+      'topics=[{ match: "ev*", shards: 2 }, { match: "short*", retention: { ms: 1 } }]',
+    );
+    const channel = await channelOn(node);
+    await channel.assertQueue('events', stream({ 'x-max-age': '1h' }));
+    expect(node.storage.topic('events')).toMatchObject({ shards: 2, settings: { retention: { ms: 3_600_000 } } });
+    await send(channel, '', 'short', 'record');
+    await expect.poll(repairsOn(node)).toEqual([expect.stringContaining('alter short --reset')]);
+    await run(node, (await repairsOn(node)())[0].replace('robust-server ', ''));
+    await expect.poll(() => stored(node, 'short')).toBe(0);
+  }));
+
+test('status warns of a Kafka consumer that has committed nothing', () =>
+  withNode({ sets }, async (node) => {
+    await (await channelOn(node)).assertQueue('jobs');
+    const consumer = kafkaOn({ node }).consumer({ groupId: 'g', maxWaitTimeInMs: 50 });
+    await consumer.subscribe({ topic: 'jobs' });
+    await consumer.run({ autoCommit: false, eachMessage: async () => {} });
+    await expect
+      .poll(listed(node, 'QUEUE_DELETES_SHARED_RECORDS'))
+      .toEqual(['jobs'])
+      .finally(() => consumer.disconnect());
+  }));
+
+test("status warns while an older node would deliver only a stream's first shard", () => {
+  const meta = new MemoryMeta();
+  return withNodes(meta, async ({ start }) => {
+    const node = await start(1, ...sets, MAPPING);
+    await (await channelOn(node)).assertQueue('sensors', stream());
+    expect(await run(node, 'status')).not.toContain('STREAM_SHARDS_MISSED');
+    const row = nodeCodec.decode((await meta.get('node/1')).value, 'node/1');
+    const older = { ...row, roles: ['meta'], features: row.features.filter((name) => name !== 'stream-shards') };
+    await meta.commit({ id: systemRandom.uuid(), puts: [{ key: 'node/2', value: nodeCodec.encode(older) }] });
+    await expect.poll(() => run(node, 'status')).toMatch(/STREAM_SHARDS_MISSED.*sensors/);
+  });
+});

@@ -12,7 +12,7 @@ import { InFlight } from './in-flight.ts';
 import { refusesWhenFull, rulesOf } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 import { TargetCapacity } from './target-capacity.ts';
-import { progressOf, shardFor, topicOfQueue } from './topics.ts';
+import { progressOf, shardFor, topicOfQueue, withKeyFor } from './topics.ts';
 
 /** A dead letter for all its targets, or for one of them. */
 export interface Copy extends DeadLetter {
@@ -114,7 +114,7 @@ function* recordsOf({ storage, clock }: QueueServices, { message, targets }: Dea
     const topic = storage.topic(topicOfQueue(identity));
     if (topic === undefined) throw new StorageError('TOPIC_UNKNOWN', `the queue ${identity.name} has no topic`);
     const shard = shardFor(storage, topic, { identity, rules: rulesOf(identity) }, message);
-    const letter = { shard, record: toRecord(message, identity.name, clock.wall()) };
+    const letter = { shard, record: withKeyFor(shard.topic, toRecord(message, identity.name, clock.wall())) };
     const invalid = validateRecord(letter);
     if (invalid !== undefined) throw invalid;
     letters.push(letter);

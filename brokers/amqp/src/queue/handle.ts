@@ -23,7 +23,7 @@ import { consumerTimeoutIn, refusesWhenFull, rulesOf } from './rules.ts';
 import { ServedQueue } from './served.ts';
 import type { QueueSpec } from './spec.ts';
 import { Stream } from './stream.ts';
-import { topicOfQueue } from './topics.ts';
+import { topicOfQueue, withKeyFor } from './topics.ts';
 import { unappliedConsumerArguments } from './unapplied.ts';
 
 /** How long a call waits for a queue that is moving between nodes. */
@@ -94,10 +94,15 @@ export class QueueHandle implements StoredQueue {
   }
 
   argumentsChanged(): void {
-    const { storage, claims, node } = this.#shared;
     const before = this.#spec.rules;
     this.#spec.rules = rulesOf(this.#spec.identity);
     this.served?.rulesChanged(before);
+    this.updateClaim();
+  }
+
+  /** Call this when the queue's rules or its topic have changed. */
+  updateClaim(): void {
+    const { storage, claims, node } = this.#shared;
     const topic = this.#topic && storage.topicById(this.#topic.id);
     if (topic !== undefined && storage.ownerOf(topic, 0).node === node.id)
       claims.ensure(topic, this.#spec, () => !this.#isClosed);
@@ -145,7 +150,8 @@ export class QueueHandle implements StoredQueue {
   }
 
   recordOf(message: Message): { readonly shard: number; readonly record: RecordToWrite } {
-    const record = toRecord(message, this.#spec.identity.name, this.#shared.clock.wall());
+    const { storage, clock } = this.#shared;
+    const record = withKeyFor(storage.topic(this.topicName), toRecord(message, this.#spec.identity.name, clock.wall()));
     return { shard: Math.min(message.properties.priority ?? 0, this.#spec.rules.maxPriority), record };
   }
 

@@ -8,7 +8,7 @@ import { toRecord } from '../record/record.ts';
 import type { QueueServices } from './backing.ts';
 import { Fifo } from './fifo.ts';
 import type { QueueSpec } from './spec.ts';
-import { shardFor, topicOfQueue } from './topics.ts';
+import { shardFor, topicOfQueue, withKeyFor } from './topics.ts';
 
 /** How long to wait for the queue's topic. A node may learn of a queue before it learns of the topic. */
 const TOPIC_WAIT = { timeoutMs: 5000, pollIntervalMs: 20 };
@@ -62,7 +62,7 @@ export class LogWriter {
   #write(topic: Topic, pending: Pending): Promise<void> | undefined {
     const { storage, publisher, clock } = this.#shared;
     const shard = shardFor(storage, topic, this.#spec, pending.message);
-    const record = this.#recordOf(pending.message, clock.wall());
+    const record = withKeyFor(topic, this.#recordOf(pending.message, clock.wall()));
     const bytes = sizeOf(record);
     const backpressure = publisher.reserve(shard, bytes);
     if (backpressure !== undefined) return backpressure;
@@ -112,7 +112,6 @@ class ShardSink {
  * nack.
  */
 function outcomeOf(error: unknown): 'refused' | AmqpError {
-  if (!isStorageError(error, 'BATCH_TOO_LARGE', 'KEY_MISSING')) return 'refused';
-  const hint = error.code === 'BATCH_TOO_LARGE' ? ". Raise maxMessageBytes of the queue's topic" : '';
-  return new AmqpError('PRECONDITION_FAILED', error.message + hint);
+  if (!isStorageError(error, 'BATCH_TOO_LARGE')) return 'refused';
+  return new AmqpError('PRECONDITION_FAILED', `${error.message}. Raise maxMessageBytes of the queue's topic`);
 }

@@ -1,6 +1,7 @@
 import { Publisher, Queues } from '@robustmq/broker-common';
 import {
   CREATED_FOR_ANNOTATION,
+  FOLLOWS_ANNOTATION,
   holdsEarlyDeadLetters,
   isReservedTopic,
   retryUntil,
@@ -192,6 +193,7 @@ class Store implements QueueStore {
       const handle = this.#byTopic.get(topic.name);
       handle?.findTopic();
       handle?.stream?.readNewShards();
+      if (topic.annotations?.[FOLLOWS_ANNOTATION] !== undefined) handle?.updateClaim();
       if (type === 'deleted' && handle !== undefined && isClaimedBy(topic, handle.identity))
         void this.#deleteOrphan(handle);
     }

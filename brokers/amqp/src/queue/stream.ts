@@ -7,7 +7,7 @@ import {
   type QueueCounters,
 } from '@robustmq/broker-common/internal';
 import { lagFrom, type Shard, type ShardOffsets, type Topic } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { restoredEndsOf, settlesWithin } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
@@ -165,6 +165,8 @@ export class Stream implements QueueServer {
   }
 }
 
-function hasHadRecords({ first, offsets }: ShardEnd): boolean {
-  return lagFrom(first, { ...offsets, logStart: 0 }) > 0;
+/** A restore skips offsets in empty shards too. */
+function hasHadRecords({ shard, first, offsets }: ShardEnd): boolean {
+  const restoredEnd = restoredEndsOf(shard.topic)[shard.index] ?? 0;
+  return lagFrom(first, offsets) > 0 || lagFrom(Math.max(first, restoredEnd), { ...offsets, logStart: 0 }) > 0;
 }

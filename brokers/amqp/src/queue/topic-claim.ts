@@ -6,6 +6,8 @@ import { isDeepStrictEqual } from 'node:util';
 import {
   CREATED_FOR_ANNOTATION,
   configurationOf,
+  DELETED_QUEUE,
+  FOLLOWS_ANNOTATION,
   holdsEarlyDeadLetters,
   LEAVES_QUEUE_ANNOTATION,
   MAX_PRIORITY_ANNOTATION,
@@ -26,8 +28,6 @@ import type { QueueIdentity } from '../model/stored-queue.ts';
 import { NEVER, type QueueRules, refusesWhenFull } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 
-/** The value of {@link CREATED_FOR_ANNOTATION} on a topic that has outlived its queue. */
-const DELETED_QUEUE = 'deleted';
 /** On the topic of a deleted queue: the offset at which a later stream begins. Other shards add `.INDEX`. */
 const STREAM_START_ANNOTATION = 'amqp.stream-start';
 const GUARDED_ANNOTATION = 'robust.guarded';
@@ -78,10 +78,13 @@ export function retentionOf({ type, maxAgeMs, maxBytes }: QueueRules): TopicSett
 
 /** Whether a new queue would keep records that an existing topic removes, or refuse records that it accepts. */
 export async function wouldRestrict(storage: StorageAdapter, topic: Topic, rules: QueueRules): Promise<boolean> {
+  const creator = topic.annotations?.[CREATED_FOR_ANNOTATION];
+  const isShared = creator === SHARED_TOPIC && !topic.name.startsWith('amqp-');
   // the topic was created for this queue, by a dead letter or by another client that is declaring it
-  if (topic.annotations?.[CREATED_FOR_ANNOTATION] !== undefined || holdsEarlyDeadLetters(topic)) return false;
-  if (followsTopic(storage, topic, rules)) return false;
-  if (!refusesWhenFull(rules) && rules.maxPriority === 0 && !removesEarly(topic.settings, rules)) return false;
+  if ((creator !== undefined && !isShared) || holdsEarlyDeadLetters(topic)) return false;
+  const mayHold = isShared || (followsTopic(storage, topic, rules) && !hasLimits(rules));
+  if (!refusesWhenFull(rules) && rules.maxPriority === 0 && (mayHold || !removesEarly(topic.settings, rules)))
+    return false;
   return !(await isUnused(storage, topic));
 }
 
@@ -114,14 +117,20 @@ export function isClaimedBy(topic: Topic, { id }: QueueIdentity): boolean {
  * The changes that a claimed topic needs after a policy has changed the queue's rules, or because an earlier release
  * stored the hold. Undefined if there are none.
  */
-export function claimChanges(topic: Topic, { identity, rules }: QueueSpec): TopicOverrides | undefined {
+export function claimChanges(topic: Topic, spec: QueueSpec): TopicOverrides | undefined {
+  const { identity, rules } = spec;
   const hold = holdOn(topic);
   if (hold?.id !== identity.id) return undefined;
-  const upgrade = hold.keeps === undefined ? { annotations: holdAnnotations({ ...hold, keeps: ARCHIVED }) } : undefined;
+  const isUnmarked = isTemporary(spec) && isCreatedFor(topic, identity) && !topic.annotations?.[TEMPORARY_ANNOTATION];
+  const missing = {
+    ...(hold.keeps === undefined && holdAnnotations({ ...hold, keeps: ARCHIVED })),
+    ...(isUnmarked && { [TEMPORARY_ANNOTATION]: 'true' }),
+  };
+  const upgrade = Object.keys(missing).length > 0 ? { annotations: missing } : undefined;
   if (rules.type === 'stream') {
-    const retention = retentionOf(rules);
+    const retention = heldRetentionOf(rules, topic.annotations?.[FOLLOWS_ANNOTATION] !== undefined);
     const changed = LIMITS.filter((limit) => hold.retention?.[limit] !== retention[limit]);
-    if (changed.length === 0 || (isDeepStrictEqual(hold.retention, NOTHING) && !hasLimits(rules))) return upgrade;
+    if (changed.length === 0) return upgrade;
     // an operator may have set the other limit on the topic
     const overrides = Object.fromEntries(changed.map((limit) => [limit, retention[limit]]));
     return {
@@ -146,10 +155,11 @@ export async function claim(storage: StorageAdapter, topic: Topic, spec: QueueSp
   const creator = topic.annotations?.[CREATED_FOR_ANNOTATION];
   const inheritsTopic = isRestored && creator !== undefined && creator !== SHARED_TOPIC;
   const isOwnTopic = inheritsTopic || isCreatedFor(topic, spec.identity);
-  const held = isNew && !isOwnTopic && followsTopic(storage, topic, spec.rules) ? NOTHING : undefined;
+  const follows = isNew && !isOwnTopic && followsTopic(storage, topic, spec.rules);
   const { isMapped, rule } = configurationOf(storage, topic.name, topic.annotations);
   const annotations = {
-    ...claimOf(spec, isNew, isOwnTopic, held),
+    ...claimOf(spec, isNew, isOwnTopic, heldRetentionOf(spec.rules, follows)),
+    [FOLLOWS_ANNOTATION]: follows ? 'true' : null,
     // a configured topic takes the same messages as if the queue had created it
     ...(isNew && (isMapped || rule) && { [LARGE_MESSAGES_ANNOTATION]: 'true' }),
     ...(inheritsTopic && { [CREATED_FOR_ANNOTATION]: spec.identity.id }),
@@ -173,13 +183,15 @@ export async function disown(storage: StorageAdapter, topic: Topic): Promise<voi
   await removeClaim(storage, topic, retention, { [CREATED_FOR_ANNOTATION]: DELETED_QUEUE });
 }
 
-/** Prepares a disowned topic for a new queue, which may have other arguments. Returns any other topic unchanged. */
+/** Prepares an earlier queue's topic for a new queue, which may have other arguments. Returns any other unchanged. */
 export async function reuse(storage: StorageAdapter, topic: Topic, rules: QueueRules): Promise<Topic> {
-  if (topic.annotations?.[CREATED_FOR_ANNOTATION] !== DELETED_QUEUE || holdOn(topic) !== undefined) return topic;
+  const creator = topic.annotations?.[CREATED_FOR_ANNOTATION];
+  if ((creator !== DELETED_QUEUE && creator !== SHARED_TOPIC) || holdOn(topic) !== undefined) return topic;
   const shards = rules.type === 'stream' ? storage.shards(topic) : [];
   const ends = await Promise.all(shards.map(async (shard) => (await shard.offsets()).committed));
   const annotations = Object.fromEntries(ends.flatMap((end, at) => (end > 0 ? [[streamStartKey(at), `${end}`]] : [])));
-  return await storage.alterTopic(topic.name, { shards: Math.max(topic.shards, rules.maxPriority + 1), annotations });
+  const more = topic.shards <= rules.maxPriority && { shards: rules.maxPriority + 1 };
+  return more || ends.some((end) => end > 0) ? await storage.alterTopic(topic.name, { ...more, annotations }) : topic;
 }
 
 export function streamStartOf(storage: StorageAdapter, { topic, index }: Shard): number {
@@ -219,6 +231,7 @@ async function removeClaim(
     [MAX_PRIORITY_ANNOTATION]: null,
     [SUSPENSION_ANNOTATION]: null,
     [BROKER_ANNOTATION]: null,
+    [FOLLOWS_ANNOTATION]: null,
     [LEAVES_QUEUE_ANNOTATION]: null,
   };
   await storage.alterTopic(topic.name, { retention, annotations: { ...holdAnnotations(undefined), ...annotations } });
@@ -274,9 +287,18 @@ export function hasLimits(rules: QueueRules): boolean {
   return !isDeepStrictEqual(retentionOf(rules), UNLIMITED);
 }
 
-/** A stream without limits would otherwise keep a topic's records forever, against the configured retention. */
+/** The queue expires, deletes itself or has a name that nobody can declare again. */
+export function isTemporary({ identity, rules }: QueueSpec): boolean {
+  return identity.autoDelete || rules.expiresMs < NEVER || identity.name.startsWith('amq.gen-');
+}
+
 function followsTopic(storage: StorageAdapter, { name, annotations }: Topic, rules: QueueRules): boolean {
-  return rules.type === 'stream' && !hasLimits(rules) && configurationOf(storage, name, annotations).hasRetention;
+  return rules.type === 'stream' && configurationOf(storage, name, annotations).hasRetention;
+}
+
+/** A stream without limits would otherwise keep a topic's records forever, against the configured retention. */
+function heldRetentionOf(rules: QueueRules, follows: boolean): TopicSettings['retention'] {
+  return follows && !hasLimits(rules) ? NOTHING : retentionOf(rules);
 }
 
 function removesEarly({ cleanup, retention, messageTtlMs = -1 }: TopicSettings, rules: QueueRules): boolean {

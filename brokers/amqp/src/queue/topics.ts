@@ -13,10 +13,12 @@ import {
   MAX_SEPARATE_NAME_LENGTH,
   SHARED_TOPIC,
   TEMPORARY_ANNOTATION,
+  wasKeptForRetained,
 } from '@robustmq/broker-common/internal';
 import {
   isStorageError,
   messageWithHint,
+  type RecordToWrite,
   type Shard,
   type StorageAdapter,
   type Topic,
@@ -42,6 +44,7 @@ import {
   disown,
   hasLimits,
   isCreatedFor,
+  isTemporary,
   release,
   restoredStarts,
   retentionOf,
@@ -81,6 +84,12 @@ export function shardFor(storage: StorageAdapter, topic: Topic, { rules }: Queue
   return storage.shard(topic, Math.min(message.properties.priority ?? 0, rules.maxPriority, topic.shards - 1));
 }
 
+/** A compacted topic refuses records without a key, which most AMQP messages lack. They all get the empty one. */
+export function withKeyFor(topic: Topic | undefined, record: RecordToWrite): RecordToWrite {
+  const needsKey = record.key === null && topic !== undefined && topic.settings.cleanup !== 'delete';
+  return needsKey ? { ...record, key: new Uint8Array(0) } : record;
+}
+
 /**
  * Creates the queue's topic, or claims an existing topic of that name. Idempotent.
  * @throws PRECONDITION_FAILED, RESOURCE_ERROR
@@ -95,15 +104,20 @@ export async function createTopic(shared: QueueServices, spec: QueueSpec): Promi
   if (isCreatedFor(topic, identity)) return;
   const mirrored = mirrorRefusal(topic);
   if (mirrored !== undefined) throw new AmqpError('PRECONDITION_FAILED', messageWithHint(mirrored));
-  if (intakeRefusal(topic) !== undefined || topic.shards <= rules.maxPriority)
-    throw new AmqpError(
-      'PRECONDITION_FAILED',
-      `the topic ${name} cannot hold queue '${identity.name}': it is for delayed messages, or has fewer shards than the queue has priorities`,
+  const refuse = (why: string): AmqpError =>
+    new AmqpError('PRECONDITION_FAILED', `the topic ${name} cannot hold queue '${identity.name}': ${why}`);
+  if (intakeRefusal(topic) !== undefined) throw refuse('it is for delayed messages');
+  if (topic.shards <= rules.maxPriority)
+    throw refuse(
+      `it has fewer shards than the queue has priorities. Run topic alter --shards ${rules.maxPriority + 1}`,
     );
   // the claim replaces the restored hold, so the starts must be stored first
   if (rules.type !== 'stream' && restoredStarts(topic) !== undefined) await initProgress(shared, spec, topic);
   await claim(storage, topic, spec, true);
-  if (rules.type !== 'stream') await initProgress(shared, spec, topic);
+  if (rules.type === 'stream') return;
+  await initProgress(shared, spec, topic);
+  if (wasKeptForRetained(storage, topic))
+    await storage.alterTopic(name, { annotations: { [CREATED_FOR_ANNOTATION]: identity.id } });
 }
 
 /**
@@ -186,27 +200,25 @@ async function adopt(shared: QueueServices, topic: Topic, spec: QueueSpec): Prom
 function overridesOf({ storage, keepAcknowledgedMs }: QueueServices, name: string, spec: QueueSpec): TopicOverrides {
   const { identity, rules } = spec;
   const annotations = identity.separateTopic === undefined ? {} : { [QUEUE_NAME_ANNOTATION]: identity.name };
-  const { rule, isMapped, isShared, shards = 1 } = configurationOf(storage, name, annotations);
+  const { rule, isMapped, isShared, hasRetention, shards = 1 } = configurationOf(storage, name, annotations);
   const given = {
     ...(rules.maxPriority >= shards && { shards: rules.maxPriority + 1 }),
     ...(rules.segmentBytes < NEVER && { segment: { bytes: Math.max(rules.segmentBytes, MIN_SEGMENT_BYTES) } }),
   };
   if (isMapped) return given;
-  const isTemporary = identity.autoDelete || rules.expiresMs < NEVER || identity.name.startsWith('amq.gen-');
+  const isOwn = (isTemporary(spec) && /[*?]/.test(rule?.match ?? '')) || (hasLimits(rules) && !hasRetention);
   // the annotation lets those who may declare the queue use its topic
-  if (isShared && !(isTemporary && /[*?]/.test(rule?.match ?? '')))
-    return { ...given, annotations: { ...annotations, [CREATED_FOR_ANNOTATION]: SHARED_TOPIC } };
+  if (isShared && !isOwn) return { ...given, annotations: { ...annotations, [CREATED_FOR_ANNOTATION]: SHARED_TOPIC } };
   // the queue's hold and its trimming work with any retention, so a rule keeps its own
   const setsRetention = rule === undefined || hasLimits(rules) || keepAcknowledgedMs < 0;
-  // AMQP messages have no key, so a compacted topic would refuse them
   const cleanup = rule?.overrides.cleanup ?? storage.topicDefaults.settings.cleanup;
   return {
     ...given,
     ...(setsRetention && { retention: retentionOf(rules), messageTtlMs: -1 }),
-    ...((rule === undefined || cleanup !== 'delete') && { cleanup: 'delete' }),
+    ...((rule === undefined || (cleanup !== 'delete' && !isShared)) && { cleanup: 'delete' }),
     annotations: {
       ...annotations,
-      ...(isTemporary && { [TEMPORARY_ANNOTATION]: 'true' }),
+      ...(isTemporary(spec) && { [TEMPORARY_ANNOTATION]: 'true' }),
       [CREATED_FOR_ANNOTATION]: identity.id,
       ...claimOf(spec, true, true),
     },

@@ -8,6 +8,10 @@ import { RETAINED_ANNOTATION } from './name-claims.ts';
 export const CREATED_FOR_ANNOTATION = 'amqp.queue';
 /** That value for a topic that the configuration or an operator shares. No release deletes its records for a queue. */
 export const SHARED_TOPIC = 'shared';
+/** That value for a topic that has outlived its queue. */
+export const DELETED_QUEUE = 'deleted';
+/** While its stream has no limits, the topic's retention applies. */
+export const FOLLOWS_ANNOTATION = 'amqp.follows-retention';
 /** The queue expires or deletes itself. Its topic would be left behind, so a rule with a wildcard does not share it. */
 export const TEMPORARY_ANNOTATION = 'amqp.temporary';
 /** Set by releases up to 0.1.2 while a queue's retention replaces the topic's. It has the settings to restore. */
@@ -16,6 +20,12 @@ export const SUSPENSION_ANNOTATION = 'amqp.suspended-retention';
 /** Whether the queue's own topic is deleted with the queue. */
 export function endsWithQueue(storage: StorageAdapter, topic: Topic): boolean {
   return topic.annotations?.[RETAINED_ANNOTATION] === undefined && !shouldBeShared(storage, topic);
+}
+
+/** Whether an earlier queue's topic was kept only for its retained messages, so that the next queue owns it again. */
+export function wasKeptForRetained(storage: StorageAdapter, topic: Topic): boolean {
+  const { [CREATED_FOR_ANNOTATION]: owner, [RETAINED_ANNOTATION]: retained } = topic.annotations ?? {};
+  return owner === DELETED_QUEUE && retained !== undefined && !shouldBeShared(storage, topic);
 }
 
 /** Whether the topic is a classic or quorum queue's own, and so loses each record soon after its acknowledgement. */
@@ -28,21 +38,24 @@ export function isWorkQueueTopic(topic: Topic): boolean {
 /** An operator who gives a queue's topic a retention, or returns it to the configured one, shares that topic. */
 export function withSharing(storage: StorageAdapter, name: string, changes: TopicOverrides): TopicOverrides {
   const topic = storage.topic(name);
-  const ms = changes.retention?.ms;
-  if (ms === undefined || topic === undefined || !isCreatedByQueue(topic)) return changes;
-  // tools repeat the queue's -1 when they change another setting, and a stream deletes nothing before its retention
-  if (ms === -1 && topic.settings.retention.ms === -1) return changes;
-  const isChosen = ms !== null && holdOn(topic)?.retention === undefined;
+  const limits = Object.values(changes.retention ?? {});
+  if (limits.length === 0 || topic === undefined || !isCreatedByQueue(topic)) return changes;
+  const isStream = holdOn(topic)?.retention !== undefined;
+  // a stream deletes nothing before its retention
+  const isChosen = !isStream && limits.some((limit) => limit !== null);
   if (!isChosen && !shouldBeShared(storage, topic)) return changes;
-  return { ...changes, annotations: { ...changes.annotations, [CREATED_FOR_ANNOTATION]: SHARED_TOPIC } };
+  const shared = { [CREATED_FOR_ANNOTATION]: SHARED_TOPIC, ...(isStream && { [FOLLOWS_ANNOTATION]: 'true' }) };
+  return { ...changes, annotations: { ...changes.annotations, ...shared } };
 }
 
 /** The flags of `topic alter` that give a topic what it would have if another client had created it. */
 export function repairFlags(storage: StorageAdapter, topic: Topic): string[] {
   const { name, annotations = {}, origins, settings } = topic;
   if (topic.internal || topic.mirror !== undefined || !shouldBeShared(storage, topic)) return [];
-  const { shards = 0, mappedShards = 0 } = configurationOf(storage, name, annotations);
-  const isOfQueue = isCreatedByQueue(topic);
+  const { shards = 0, mappedShards = 0, hasRetention } = configurationOf(storage, name, annotations);
+  // a stream keeps its own limits, unless the operator has chosen a retention
+  const keepsLimits = holdOn(topic)?.retention !== undefined && !hasRetention;
+  const isOfQueue = isCreatedByQueue(topic) && !keepsLimits;
   const hasNoLimit = (limit: 'ms' | 'bytes'): boolean =>
     origins[`retention.${limit}`] === 'topic' && settings.retention[limit] < 0;
   const isSuspended = SUSPENSION_ANNOTATION in annotations && hasNoLimit('ms');
@@ -53,7 +66,7 @@ export function repairFlags(storage: StorageAdapter, topic: Topic): string[] {
     messageTtlMs: isOfQueue && origins.messageTtlMs === 'topic' && settings.messageTtlMs === -1,
   }).flatMap(([path, isShaped]) => (isShaped ? `--reset ${path}` : []));
   // any other topic with its own count may have got it from an administrator
-  const wanted = isOfQueue ? shards : origins.shards === 'topic' ? 0 : mappedShards;
+  const wanted = isCreatedByQueue(topic) ? shards : origins.shards === 'topic' ? 0 : mappedShards;
   return topic.shards < wanted ? [`--shards ${wanted}`, ...resets] : resets;
 }
 
@@ -62,6 +75,6 @@ function isCreatedByQueue({ annotations }: Topic): boolean {
 }
 
 function shouldBeShared(storage: StorageAdapter, { name, annotations }: Topic): boolean {
-  const { isShared, isMapped } = configurationOf(storage, name, annotations);
-  return isMapped || (isShared && annotations?.[TEMPORARY_ANNOTATION] === undefined);
+  const { isShared, isMapped, rule } = configurationOf(storage, name, annotations);
+  return isMapped || (isShared && !(annotations?.[TEMPORARY_ANNOTATION] && /[*?]/.test(rule?.match ?? '')));
 }

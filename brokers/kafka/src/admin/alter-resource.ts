@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { withSharing } from '@robustmq/broker-common/internal';
 import type { Topic, TopicOverrides } from '@robustmq/core';
 import { MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
@@ -77,7 +78,12 @@ async function alter(
     const previewTopic = () => validate(overrides);
     const refused = await checkReplication({ replicationFactor: -1, configs: changes }, previewTopic, context);
     if (refused !== undefined) return refused;
-    await storage.alterTopic(topic.name, withSharing(storage, topic.name, overrides), { validateOnly });
+    // tools repeat the values that they have read when they change another setting
+    const { ms, bytes } = topic.settings.retention;
+    const isRepeated = isDeepStrictEqual({ ms, bytes, ...overrides.retention }, { ms, bytes });
+    await storage.alterTopic(topic.name, isRepeated ? overrides : withSharing(storage, topic.name, overrides), {
+      validateOnly,
+    });
     if (!validateOnly)
       reportChange(context, 'alter-configs', { type: 'topic', name: topic.name }, 'AlterConfigs', configs);
     return undefined;

@@ -13,6 +13,8 @@ interface NameWarning {
   readonly where?: string;
   /** Precedes the names. */
   readonly text: string;
+  /** By default the names are quoted. */
+  readonly join?: (names: readonly string[]) => string;
   /** May stop after `limit` names. */
   readonly search: (limit: number) => Promise<readonly string[]>;
   /** New names are rare, so an empty result is followed by the longest pause. */
@@ -41,8 +43,9 @@ export function warnOfNames(parts: NodeParts, warning: NameWarning): void {
   loop.start();
   shutdown.add(loop.name, async () => void loop.stop());
   readiness.warningSources.push(() => {
-    const listed = names.slice(0, MAX_LISTED).map((name) => JSON.stringify(name.slice(0, MAX_LENGTH)));
-    const detail = `${text}: ${listed.join(', ')}${names.length > MAX_LISTED ? ' and more' : ''}`;
+    const listed = names.slice(0, MAX_LISTED).map((name) => name.slice(0, MAX_LENGTH));
+    const list = warning.join?.(listed) ?? listed.map((name) => JSON.stringify(name)).join(', ');
+    const detail = `${text}: ${list}${names.length > MAX_LISTED ? (warning.join ? ' # and more' : ' and more') : ''}`;
     return names.length === 0 ? [] : [{ code, where, detail }];
   });
 }

@@ -1,5 +1,5 @@
 import { AmqpPermissions, CatchAllNames, leavesMqttPublishers, TimeBudget } from '@robustmq/broker-common/internal';
-import { servicesOf } from '@robustmq/core/internal';
+import { holdOn, servicesOf } from '@robustmq/core/internal';
 import type { AdminContext } from '../../admin/context.ts';
 import type { NodeParts } from '../../node/node-parts.ts';
 import { warnOfNames } from './name-warning.ts';
@@ -30,9 +30,12 @@ export function warnOfSharedNames(context: AdminContext, parts: NodeParts): void
     text: 'MQTT messages with the names of these topics go to the catch-all topic, because their creators had no rights to those MQTT names',
     search: async () => {
       const names = servicesOf(context.storage()).get(CatchAllNames);
-      return [...context.storage().topics()]
-        .filter((topic) => leavesMqttPublishers(topic) || names?.bypassed.has(topic))
-        .flatMap(({ name }) => (names?.mayHold({ name: names.topic, internal: false }, name) ? name : []));
+      return (
+        [...context.storage().topics()]
+          // an import leaves the name of every queue, so a queue is listed only once a client uses its name
+          .filter((topic) => (leavesMqttPublishers(topic) && !holdOn(topic)) || names?.bypassed.has(topic))
+          .flatMap(({ name }) => (names?.mayHold({ name: names.topic, internal: false }, name) ? name : []))
+      );
     },
   });
 }

@@ -10,12 +10,16 @@ export const ERRORS: Explanations = {
   TOPIC_SHAPED_BY_CLIENT: {
     means:
       'A mapping or a rule configures the topic, but it has fewer shards or another retention. A client created it before that configuration applied to it, for example with release 0.1.2. An AMQP queue may still delete its acknowledged records.',
-    todo: 'Run the command in the warning. Added shards change where keys are stored, so let consumers catch up first. To keep the topic as it is, set its own `--retention` and its current `--shards`.',
+    todo: "Run the commands in the warning, once all nodes are upgraded. Added shards change where keys are stored, so let consumers catch up first. They also end a stream's numeric offsets as soon as another protocol writes to them. To keep a work queue as it is, put a rule for its name first, without shards, retention or cleanup. For a mapped topic, set its own `--retention` and its current `--shards`.",
   },
   QUEUE_DELETES_SHARED_RECORDS: {
     means:
       "An AMQP queue has created the topic. It deletes each record `keepAcknowledgedMs` after its acknowledgement, and the topic when the queue is deleted. A consumer group, another protocol's queue or a persistent MQTT session also reads the topic, and loses records if it falls further behind.",
     todo: 'Run `robust-server topic alter NAME --retention 7d`, or with the time that those readers need. The topic then keeps records that long, and outlives the queue. Otherwise delete the group, or narrow the subscription.',
+  },
+  STREAM_SHARDS_MISSED: {
+    means: "An AMQP stream's topic has several shards, and a node of release 0.1.2 or earlier delivers only shard 0.",
+    todo: "Upgrade that node, and connect the stream's consumers to other nodes until then.",
   },
   TOPIC_EXISTS: {
     means: 'A topic with this name already exists.',

@@ -14,6 +14,7 @@ export function warnOfStartOrder(context: AdminContext, parts: NodeParts): void 
     code: 'TOPIC_SHAPED_BY_CLIENT',
     where: 'topics',
     text: 'these topics differ from the configuration, because of the client that came first. To repair them, run',
+    join: (commands) => commands.join('; '),
     search: async () =>
       (await findTopics(context, (topic) => repairFlags(context.storage(), topic).length > 0)).map((topic) =>
         ['robust-server topic alter', topic.name, ...repairFlags(context.storage(), topic)].join(' '),
@@ -33,7 +34,7 @@ export function warnOfStartOrder(context: AdminContext, parts: NodeParts): void 
     });
 }
 
-/** The topics of work queues in which a group, queue or MQTT session of this node has a stored position. */
+/** The topics of work queues that a group, queue or persistent MQTT session of this node reads. */
 async function withOtherReaders(context: AdminContext): Promise<string[]> {
   const storage = context.storage();
   const unread = new Set((await workQueueTopics(context)).map(({ name }) => name));
@@ -46,9 +47,14 @@ async function withOtherReaders(context: AdminContext): Promise<string[]> {
       for (const id of topicIds) add(storage.topicById(id));
       await pace.turn();
     }
-  for (const { groups } of others)
-    for await (const { positions } of groups?.committed() ?? [])
+  for (const groups of others.flatMap((broker) => broker.groups ?? [])) {
+    for await (const { positions } of groups.committed())
       for (const { topic } of positions) add(topicReadAs(storage, topic));
+    // these may have committed nothing yet
+    for (const { group } of (await groups.list()).filter(({ members }) => members > 0))
+      for (const { assigned } of (await groups.describe(group).catch(() => undefined))?.consumers ?? [])
+        for (const { topic } of assigned) add(topicReadAs(storage, topic));
+  }
   const names = servicesOf(storage).get(CatchAllNames);
   for (const name of (await names?.subscribed?.(unread)) ?? [])
     if (names?.mayHold({ name, internal: false }, name)) add(storage.topic(name));
