@@ -103,6 +103,8 @@ export class Link {
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
   #isUp = true;
+  /** The bytes after which the current connection and the next ones break. */
+  #budgets: number[] = [];
   address = '';
 
   private constructor(to: number) {
@@ -116,6 +118,7 @@ export class Link {
         this.#sockets.add(one);
         one.on('error', () => {}).on('close', () => this.#sockets.delete(one) && other.end());
         one.setNoDelay().pipe(other);
+        one.on('data', (chunk: Buffer) => this.#count(chunk.length));
       }
     });
   }
@@ -131,6 +134,17 @@ export class Link {
   cut(): void {
     this.#isUp = false;
     for (const socket of this.#sockets) socket.destroy();
+  }
+
+  /** Replaces the earlier plan. A connection breaks after the chunk that reaches its number of bytes. */
+  cutAfter(budgets: readonly number[]): void {
+    this.#budgets = [...budgets];
+  }
+
+  #count(bytes: number): void {
+    const left = (this.#budgets.shift() ?? Infinity) - bytes;
+    if (left <= 0) for (const socket of this.#sockets) socket.destroy();
+    else if (left < Infinity) this.#budgets.unshift(left);
   }
 
   restore(): void {

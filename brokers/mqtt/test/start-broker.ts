@@ -31,6 +31,7 @@ export interface StartOptions {
   readonly memory?: MemoryShare;
   readonly authorize?: BrokerContext['authorizer']['authorize'];
   readonly clock?: Clock;
+  readonly random?: BrokerContext['random'];
   readonly authenticator?: BrokerContext['authenticator'];
   /** The node's id, and its links to the other nodes of the cluster. */
   readonly node?: number;
@@ -76,7 +77,7 @@ export async function startOn<Storage extends StorageAdapter>(
     ...(options.authenticator && { authenticator: options.authenticator, accessControl: options.authenticator }),
     memory,
     clock: options.clock ?? systemClock,
-    random: systemRandom,
+    random: options.random ?? systemRandom,
     logger: silentLogger,
     metrics,
     signal: new AbortController().signal,

@@ -26,7 +26,14 @@ export class World {
    * Starts a node with a coordinator. It crashes at the step given by `crashAt`; only calls to the engine or Meta count
    * as steps.
    */
-  async host({ crashAt, machine = counters, clock = systemClock, faults = {}, ...options } = {}) {
+  async host({
+    crashAt,
+    machine = counters,
+    clock = systemClock,
+    faults = {},
+    storageClock = systemClock,
+    ...options
+  } = {}) {
     this.#instance ??= await openInstanceOf(durableMemoryEngine(), 'memory', this.meta);
     const steps = new Steps();
     const engine = withFaults(withCrashPoints(this.#instance.engine, steps), faults);
@@ -35,6 +42,7 @@ export class World {
     this.#hosts.push(host);
     host.node = await openNode({
       nodeId: this.#hosts.length,
+      clock: storageClock,
       meta: withCrashPoints(this.meta, steps),
       engines: new Map([['memory', instance]]),
       ...options,

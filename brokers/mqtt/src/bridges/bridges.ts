@@ -207,7 +207,7 @@ export class Bridges {
     );
     metrics.gauge(
       'robust_mqtt_bridge_held',
-      'Messages that a bridge to another MQTT broker holds and retries because they were not authorized',
+      'Messages that a bridge to another MQTT broker holds and retries because their names are refused',
       () => bridge.running?.held ?? 0,
       labels,
     );

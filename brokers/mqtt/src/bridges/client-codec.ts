@@ -16,6 +16,16 @@ import type { Filters } from './topic-rules.ts';
 
 export const PINGREQ: Uint8Array = Uint8Array.of(0xc0, 0);
 export const DISCONNECT: Uint8Array = Uint8Array.of(0xe0, 0);
+export const EMPTY_PUBLISH: Publish = {
+  type: 'publish',
+  topic: '',
+  payload: new Uint8Array(0),
+  qos: 0,
+  packetId: 0,
+  dup: false,
+  retain: false,
+  properties: {},
+};
 
 /** The packets that carry and acknowledge messages, which are the same in both directions. */
 export type MessagePacket = Publish | Puback | Pubrec | Pubrel | Pubcomp;
@@ -114,7 +124,7 @@ export function decodePublishHead(firstByte: number, body: Uint8Array, maxPayloa
   const packetId = qos === 0 ? 0 : reader.u16();
   if (qos === undefined || (qos > 0 && packetId === 0)) throw protocolError('a PUBLISH with QoS 3 or packet id 0');
   const payload = Buffer.from(reader.rest().subarray(0, maxPayloadBytes));
-  return { type: 'publish', qos, dup: false, retain: (firstByte & 1) === 1, topic, packetId, properties: {}, payload };
+  return { ...EMPTY_PUBLISH, qos, retain: (firstByte & 1) === 1, topic, packetId, payload };
 }
 
 /** More than a bridge has filters. */

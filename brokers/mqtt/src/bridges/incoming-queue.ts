@@ -2,6 +2,9 @@ import type { Clock, Timer } from '@robustmq/core';
 import type { Puback } from '../codec/packet/puback.ts';
 import type { Publish } from '../codec/packet/publish.ts';
 import type { Pubrec } from '../codec/packet/pubrec.ts';
+import { FAILURE } from '../session/session.ts';
+import { EMPTY_PUBLISH } from './client-codec.ts';
+import { DISCARDED, TRY_AGAIN } from './local-client.ts';
 
 /** The most that is kept behind a message that cannot be stored. The other broker's window normally allows far less. */
 const MAX_BYTES = 67_108_864;
@@ -17,6 +20,7 @@ export interface IncomingOptions {
   readonly clock: Clock;
   readonly retryMs: number;
   store(packet: Publish): void;
+  stored(): void;
   acknowledge(ack: Puback | Pubrec): void;
   fail(why: string): void;
 }
@@ -43,7 +47,12 @@ export class IncomingQueue {
     return this.#entries.size === 0;
   }
 
-  /** With `after`, the message is stored when that resolves. */
+  /** Acknowledges the message in its turn, and not before `after` resolves, without storing it. */
+  discard(packet: Publish, after?: Promise<void>): void {
+    if (packet.qos > 0)
+      this.add({ ...EMPTY_PUBLISH, topic: DISCARDED, qos: packet.qos, packetId: packet.packetId }, after);
+  }
+
   add(packet: Publish, after?: Promise<void>): void {
     if (this.#entries.has(packet.packetId)) return; // some brokers resend after a timeout
     const entry = { packet, bytes: estimatedBytes(packet), isWaiting: after === undefined };
@@ -54,10 +63,15 @@ export class IncomingQueue {
     else if (this.#bytes > MAX_BYTES) this.#options.fail('more than 64 MiB of incoming messages cannot be stored now');
   }
 
-  /** The message is stored or dropped. Acknowledgements are sent in order [MQTT-4.6.0-2]. */
-  settled(ack: Puback | Pubrec): void {
+  answered(ack: Puback | Pubrec): void {
     const entry = this.#entries.get(ack.packetId);
-    if (entry === undefined) return;
+    if (entry !== undefined && ack.reason === TRY_AGAIN) this.#postponed(entry);
+    else if (entry !== undefined) this.#settled(entry, ack);
+  }
+
+  /** The message is stored or dropped. Acknowledgements are sent in order [MQTT-4.6.0-2]. */
+  #settled(entry: Entry, ack: Puback | Pubrec): void {
+    if (entry.packet.topic !== DISCARDED && ack.reason < FAILURE) this.#options.stored();
     entry.ack = ack;
     for (const [packetId, first] of this.#entries) {
       if (first.ack === undefined) break;
@@ -72,9 +86,7 @@ export class IncomingQueue {
   }
 
   /** The message cannot be stored now. */
-  postponed(packetId: number): void {
-    const entry = this.#entries.get(packetId);
-    if (entry === undefined) return;
+  #postponed(entry: Entry): void {
     entry.isWaiting = true;
     this.#isBlocked = true;
     if (this.#probe !== undefined && this.#probe !== entry) return;

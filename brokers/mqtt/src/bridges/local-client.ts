@@ -3,7 +3,6 @@ import { ANONYMOUS, type ClientLog, type LiveFeed, type Message, type ShardOffse
 import { type Clock, isStorageError, type Principal, type RobustError, type Shard } from '@robustmq/core';
 import { Condition, isShardLimitError } from '@robustmq/core/internal';
 import { encodePacket, type Outgoing } from '../codec/packet/packet.ts';
-import type { Publish } from '../codec/packet/publish.ts';
 import { REASON } from '../codec/reason-codes.ts';
 import { Connection, type ConnectionServices } from '../connection.ts';
 import { isServerOnly, onStored } from '../handlers/publish.ts';
@@ -31,7 +30,7 @@ export const TRY_AGAIN: number = REASON.quotaExceeded;
 const PRINCIPAL: Principal = { ...ANONYMOUS, name: '$bridge', role: 'admin' };
 const NEVER_EXPIRES = 0xffff_ffff;
 /** A message published under this name is acknowledged in its turn, and not stored. */
-const DISCARDED = '$bridge/discarded';
+export const DISCARDED = '$bridge/discarded';
 const EXCLUDED = 'a topic or queue has this name, and mqttOnly is set';
 const MAX_UNREAD_BYTES = 262_144;
 /** Errors that the same message would get again. */
@@ -72,8 +71,6 @@ export class LocalClient extends Connection {
   readonly ended: Promise<string>;
   /** The retained messages in the topics that the bridge may read. */
   readonly retained: Pick<ConnectionServices['retained'], 'find' | 'hasRoomFor'>;
-  /** Whether the session existed before. */
-  isResumed = false;
   /** The {@link pending} positions that the session was resumed with. */
   resumedAt: readonly StoredShardOffset[] = [];
   /** What the session had when it was resumed. */
@@ -290,7 +287,6 @@ export class LocalClient extends Connection {
 
   protected override opened(resumed: ResumedSession | undefined): ResumedSession | undefined {
     if (resumed === undefined) return undefined;
-    this.isResumed = true;
     this.resumedAt = placesIn(resumed);
     this.storedBacklog = { filters: resumed.filters, next: resumed.next };
     const filters = keptFilters(resumed.filters, this.#filters);
@@ -393,11 +389,6 @@ export class LocalClient extends Connection {
     this.#stream.push(bytes);
     this.#events?.drained();
   }
-}
-
-/** A substitute for an incoming message, which the session acknowledges without storing it. */
-export function discarded(packet: Publish): Publish {
-  return { ...packet, topic: DISCARDED, retain: false, properties: {}, payload: new Uint8Array(0) };
 }
 
 function placesIn({ next, sent }: Positions): StoredShardOffset[] {

@@ -27,7 +27,6 @@ const RESYNC_MS = 60_000;
 const FIRST_RESUBSCRIBE_MS = 1000;
 
 export interface RemoteSessionOptions extends RelayOptions {
-  readonly settings: BridgeSettings;
   readonly clientId: string;
   readonly maxPacketBytes: number;
   /** The subscriptions that the session at the other broker was last known to have. */
@@ -65,7 +64,7 @@ export class RemoteSession {
     this.ended = new Promise((resolve) => (this.#onEnded = resolve));
     this.#link = new RemoteLink(stream, options, {
       packet: (packet) => this.#onPacket(packet),
-      unreadable: (head, reason, why) => this.#relay?.unreadable(head, reason, why),
+      unreadable: (head, reason, why) => this.#relay?.dropIncoming(head, reason, { why, isUnreadable: true }),
       drained: () => this.#relay?.send(),
       lost: (why, isByPeer) => this.close(why, isByPeer),
     });
@@ -110,8 +109,8 @@ export class RemoteSession {
         true,
         packet.reason,
       );
-    } else if (packet.type === 'pingresp') this.#pinged.notifyAll();
-    else if ('packetId' in packet) this.#relay?.fromRemote(packet);
+    } else if (packet.type === 'pingresp' || 'packetId' in packet) this.#relay?.fromRemote(packet);
+    if (packet.type === 'pingresp') this.#pinged.notifyAll();
   }
 
   #onConnack(connack: Connack): void {
@@ -124,9 +123,8 @@ export class RemoteSession {
     this.#link.keepAlive(serverKeepAlive * 1000 || settings.keepAliveMs);
     const fail = (why: string): void => this.close(why);
     if (!connack.sessionPresent) this.#options.sessionLost();
-    const ledger = new RetainedLedger(this.#options.version);
     const { signal } = this.#closed;
-    this.#relay = new Relay(this.#options, { local: this.#local, remote: this.#link, connack, ledger, signal, fail });
+    this.#relay = new Relay(this.#options, { local: this.#local, remote: this.#link, connack, signal, fail });
     const obsolete = [...this.#options.subscribed.keys()].filter((filter) => !rules.in.filters.has(filter));
     if (obsolete.length === 0 || !connack.sessionPresent) this.#subscribe(connack);
     else {
@@ -145,41 +143,44 @@ export class RemoteSession {
     const replayed = new Set(
       [...requested.keys()].filter((filter) => version < 5 || !(isKept(filter) || twoWay.has(filter))),
     );
-    const finish = (codes: readonly number[]): void => {
-      const refused = [...requested.keys()].filter((_, at) => (codes[at] ?? FAILURE) >= FAILURE);
-      const granted = new Map([...rules.in.filters].filter(([filter]) => !refused.includes(filter)));
+    const finish = (refused: readonly string[]): void => {
+      const granted = this.#granted(refused);
       established(granted, refused);
       this.#relay?.start();
       void this.#syncRetained({ subscribed: granted, replayed, sessionPresent }).then(() => this.#resubscribe(refused));
     };
-    const subscribe = encodeSubscribe(this.#freePacketId(), requested, version, (filter) =>
-      replayed.has(filter) ? 'always' : 'never',
-    );
     if (requested.size === 0) finish([]);
-    else this.#request(subscribe, 'suback', (ack) => finish(ack.codes));
+    else this.#requestFilters(requested, finish, replayed);
   }
 
   /** Asks for refused subscriptions until they are granted. One request is open at a time, so it follows the sync. */
   async #resubscribe(refusedAtFirst: readonly string[]): Promise<void> {
-    const { clock, rules, version, settings, established } = this.#options;
+    const { clock, rules, maxRetryMs, established } = this.#options;
     const { signal } = this.#closed;
-    const backoff = new Backoff(Math.min(FIRST_RESUBSCRIBE_MS, settings.maxRestartDelayMs), settings.maxRestartDelayMs);
+    const backoff = new Backoff(Math.min(FIRST_RESUBSCRIBE_MS, maxRetryMs), maxRetryMs);
     for (let refused = refusedAtFirst; refused.length > 0; ) {
       await sleep({ clock, signal }, backoff.next());
       if (signal.aborted) return;
       const requested = new Map([...rules.in.filters].filter(([filter]) => refused.includes(filter)));
-      const subscribe = encodeSubscribe(this.#freePacketId(), requested, version, () => 'always');
-      const codes = await new Promise<readonly number[]>((resolve) =>
-        this.#request(subscribe, 'suback', (ack) => resolve(ack.codes)),
-      );
-      refused = [...requested.keys()].filter((_, at) => (codes[at] ?? FAILURE) >= FAILURE);
-      if (refused.length < requested.size && !signal.aborted)
-        established(new Map([...rules.in.filters].filter(([filter]) => !refused.includes(filter))), refused);
+      refused = await new Promise((resolve) => this.#requestFilters(requested, resolve));
+      if (refused.length < requested.size && !signal.aborted) established(this.#granted(refused), refused);
     }
   }
 
+  /** Without `replayed`, every filter brings its retained messages. */
+  #requestFilters(filters: Filters, then: (refused: string[]) => void, replayed?: ReadonlySet<string>): void {
+    const retained = (filter: string): 'always' | 'never' => (replayed?.has(filter) === false ? 'never' : 'always');
+    this.#request(encodeSubscribe(this.#freePacketId(), filters, this.#options.version, retained), 'suback', (ack) =>
+      then([...filters.keys()].filter((_, at) => (ack.codes[at] ?? FAILURE) >= FAILURE)),
+    );
+  }
+
+  #granted(refused: readonly string[]): Filters {
+    return new Map([...this.#options.rules.in.filters].filter(([filter]) => !refused.includes(filter)));
+  }
+
   async #syncRetained(session: Pick<RetainedSyncOptions, 'subscribed' | 'replayed' | 'sessionPresent'>): Promise<void> {
-    const { clock, storage, rules, version, deadLetters, maxRetryMs, report } = this.#options;
+    const { clock, version, deadLetters, maxRetryMs, report } = this.#options;
     const { signal } = this.#closed;
     const relay = this.#relay;
     if (relay?.ledger === undefined) return;
@@ -191,19 +192,16 @@ export class RemoteSession {
       relay.ledger = new RetainedLedger(version);
     }
     const sync = new RetainedSync({
+      ...this.#options,
       ...session,
-      clock,
-      storage,
       signal,
-      rules,
       relay,
       local: this.#local,
       ledger: relay.ledger,
       closes: (message) => deadLetters.closes(message),
       subscribe: (filters) => {
         signal.throwIfAborted();
-        const subscribe = encodeSubscribe(this.#freePacketId(), filters, version, () => 'always');
-        return new Promise((resolve) => this.#request(subscribe, 'suback', () => resolve()));
+        return new Promise((resolve) => this.#requestFilters(filters, () => resolve()));
       },
       ping: () => {
         this.#link.write(PINGREQ);

@@ -1,7 +1,8 @@
 import type { Message } from '@robustmq/broker-common';
-import { type Clock, Pace, type Shard, type StorageAdapter, sleep } from '@robustmq/core';
+import { Pace, type Shard, sleep } from '@robustmq/core';
 import { shardAt } from '../session/persistent-session.ts';
-import type { LocalClient } from './local-client.ts';
+import { EMPTY_PUBLISH } from './client-codec.ts';
+import type { HoldOptions } from './held/options.ts';
 import type { Relay } from './relay.ts';
 import type { RetainedLedger } from './retained-ledger.ts';
 import type { Filters, TopicRules } from './topic-rules.ts';
@@ -16,23 +17,9 @@ const MAX_REPLAYS = 3;
 const MAX_DELETION_DELAY_MS = 5000;
 /** Further quiet polls before a deletion goes out, because a busy broker answers pings before it has read its queue. */
 const DELETION_POLLS = 8;
-const DELETION = {
-  type: 'publish',
-  retain: true,
-  payload: new Uint8Array(0),
-  qos: 0,
-  packetId: 0,
-  dup: false,
-  properties: {},
-} as const;
 
-export interface RetainedSyncOptions {
-  readonly clock: Clock;
-  readonly storage: StorageAdapter;
-  /** Aborted when the connection ends. */
-  readonly signal: AbortSignal;
+export interface RetainedSyncOptions extends Pick<HoldOptions, 'clock' | 'storage' | 'signal' | 'local'> {
   readonly rules: { readonly in: TopicRules; readonly out: TopicRules };
-  readonly local: LocalClient;
   readonly relay: Relay;
   readonly ledger: RetainedLedger;
   /** The granted subscriptions, and those of them whose retained messages this connection has requested already. */
@@ -75,7 +62,7 @@ export class RetainedSync {
     if (!isDrained) await this.#quiet(() => ledger.arrivals, MAX_REPLAY_POLLS);
     await local.resendingRetained((resend) =>
       this.#forEachRetained(rules.out.filters.keys(), (message) => {
-        if (ledger.isDeleted(message)) return local.receive({ ...DELETION, topic: message.topic });
+        if (ledger.isDeleted(message)) return local.receive({ ...EMPTY_PUBLISH, retain: true, topic: message.topic });
         return ledger.isMissing(message) && !closes(message) ? resend(message) : undefined;
       }),
     );
@@ -160,7 +147,7 @@ export class RetainedSync {
     while (isQueued()) await this.#pause();
     const flights = [...local.session.outbox.inFlight()];
     const isUnanswered = ({ packetId, offset }: (typeof flights)[number]): boolean =>
-      local.session.outbox.get(packetId)?.offset === offset && !relay.isSetAside(packetId);
+      local.session.outbox.get(packetId)?.offset === offset && !relay.outgoing.isDeferred(packetId);
     while (flights.some(isUnanswered)) await this.#pause();
   }
 

@@ -11,8 +11,8 @@ import { countDiscarded } from './discarded-backlog.ts';
 import { HeldLog } from './held/log.ts';
 import type { LocalClient } from './local-client.ts';
 import type { LoopMarks } from './loop-marks.ts';
+import { Outgoing } from './outgoing/machine.ts';
 import { Progress } from './progress.ts';
-import { Refusals } from './refusals.ts';
 import { RemoteSession } from './remote-session.ts';
 import type { BridgeRows, StoredRow } from './rows.ts';
 import type { BridgeSettings } from './settings.ts';
@@ -54,7 +54,7 @@ export class RunningBridge {
   #onStarted: (() => void) | undefined;
   readonly #options: RunningBridgeOptions;
   readonly #rules: { readonly in: TopicRules; readonly out: TopicRules };
-  readonly #refusals: Refusals;
+  readonly #outgoing: Outgoing;
   readonly #deadLetters: BridgeDeadLetters;
   readonly #held: HeldLog;
   readonly #backlog: Backlog;
@@ -74,7 +74,7 @@ export class RunningBridge {
     this.#rules = { in: new TopicRules(settings.topics, 'in'), out: new TopicRules(settings.topics, 'out') };
     this.#backlog = new Backlog({ storage: ctx.storage, logger, skipped: counters.skipped });
     this.retention = new BridgeRetention(ctx, settings);
-    this.#refusals = new Refusals(settings.dropRefusedAfterMs);
+    this.#outgoing = new Outgoing(settings.dropRefusedAfterMs);
     const report = (problem: string): void => this.#reportAboutMessage(problem);
     this.#deadLetters = new BridgeDeadLetters({
       ctx,
@@ -122,11 +122,13 @@ export class RunningBridge {
       this.#onStarted?.();
       if (signal.aborted) return;
       const wasStable = this.isConnected && ctx.clock.monotonic() - began > STABLE_MS;
-      if (wasStable || this.#remote?.relay?.hasProgressed) backoff.reset();
+      const { hasProgressed = false, ending = {} } = this.#remote?.relay ?? {};
+      if (wasStable || hasProgressed || ending.hasProgressed) backoff.reset();
       this.#failed(why);
+      if (ending.reconnectsAtOnce) continue;
       // The other broker works, and permitted names wait. This happens once for each name and each pause of the
       // retries, so it cannot become a busy loop.
-      if (this.#remote?.relay?.endedOnDenial && (queues.size > size || queues.pausedUntil !== pausedUntil)) continue;
+      if (ending.isDenial && (queues.size > size || queues.pausedUntil !== pausedUntil)) continue;
       // the jitter keeps many sites from reconnecting to their hub at the same moment
       await this.#sleep(backoff.next() * (0.75 + ctx.random.next() / 4));
     }
@@ -135,7 +137,7 @@ export class RunningBridge {
   /** @returns why the connection ended */
   async #attempt(): Promise<string> {
     const { ctx, settings, counters, marks } = this.#options;
-    const syncedAt = this.#remote?.relay?.endedOnDenial ? this.#remote.syncedAt : undefined;
+    const syncedAt = this.#remote?.relay?.ending.isDenial ? this.#remote.syncedAt : undefined;
     this.#remote = undefined;
     // A node that was paused may have been replaced. It must not take the sessions back from its successor.
     const row = await this.#ownRow();
@@ -150,12 +152,11 @@ export class RunningBridge {
       version: settings.protocolVersion === 'mqttv50' ? 5 : 4,
       clientId: settings.remoteClientId ?? `robustmq.${marks.shortId}.${settings.name}`,
       maxPacketBytes: ctx.config.maxPacketBytes,
-      maxInflight: settings.maxInflight,
       maxRetryMs: settings.maxRestartDelayMs,
       report: (problem) => this.#reportAboutMessage(problem),
       rules: this.#rules,
       marks: settings.loopDetection ? marks : undefined,
-      refusals: this.#refusals,
+      outgoing: this.#outgoing,
       held: this.#held,
       holdMs: settings.dropRefusedAfterMs ?? HOLD_MS,
       deadLetters: this.#deadLetters,
@@ -197,13 +198,15 @@ export class RunningBridge {
       if (retain && this.#rules.in.delivers(topic)) return true;
       // it has to follow the older values that are held
       if (retain && this.#held.queues.of(topic) !== undefined) return true;
-      return this.#refusals.needsAck(() => this.#rules.out.rename(topic) ?? '', this.#options.ctx.clock.monotonic());
+      return this.#outgoing.refusals.needsAck(
+        () => this.#rules.out.rename(topic) ?? '',
+        this.#options.ctx.clock.monotonic(),
+      );
     });
     local.onSkipped((shard, from, to) => this.#backlog.countSkipped(shard, from, to));
     local.onDropped((name) => this.#options.counters.drop('out', 'link_down', name));
     void local.ended.then((why) => this.#local === local && this.#remote?.close(why));
     await local.resume(this.#options.localClientId, this.#rules.out.filters);
-    if (!local.isResumed) this.#refusals.clear();
     await local.storeFilters();
     if (local.hasEnded) throw new Error(await local.ended);
     this.#isOpen = true;
@@ -290,7 +293,7 @@ export class RunningBridge {
       progress.out.check({
         forwarded: forwarded.out.value,
         refused: refused.out,
-        isWaiting: relay.isWaiting || this.#backlog.isStuck,
+        isWaiting: this.#outgoing.isWaiting || this.held > 0 || this.#backlog.isStuck,
       });
       if (this.isStalled === (progress.in.isStalled || progress.out.isStalled)) continue;
       this.isStalled = !this.isStalled;

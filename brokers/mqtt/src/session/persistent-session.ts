@@ -164,7 +164,7 @@ export function foundSession(left: ResumedSession, storage: StorageAdapter): Fou
   });
   return {
     received: left.received,
-    inFlight: [
+    inFlight: inLogOrder([
       ...left.sent.map(({ packetId, ...source }) => flightOf(packetId, 1, source)),
       ...left.flights.map(({ packetId, flight }) => {
         const { released = false, unclaimedIn, claimToken } = flight;
@@ -175,8 +175,18 @@ export function foundSession(left: ResumedSession, storage: StorageAdapter): Fou
           state: released ? ('released' as const) : ('sent' as const),
         };
       }),
-    ],
+    ]),
   };
+}
+
+/** Messages of QoS 1 and 2 are stored apart. Those of one shard take each other's places, so a name keeps its order. */
+function inLogOrder<Flight extends Pick<InFlight, 'shard' | 'offset' | 'qos'>>(flights: Flight[]): Flight[] {
+  if (flights[0]?.qos === flights.at(-1)?.qos) return flights;
+  const byShard = Map.groupBy(
+    flights.toSorted((a, b) => a.offset - b.offset),
+    ({ shard }) => shard,
+  );
+  return flights.map((flight) => byShard.get(flight.shard)?.shift() ?? flight);
 }
 
 /** `undefined` if the topic is gone. */

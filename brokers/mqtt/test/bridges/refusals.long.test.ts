@@ -44,8 +44,6 @@ async function open(script, own = {}, direction = 'out') {
 test.each([
   [0x90, 'mqttv50'],
   [0x95, 'mqttv50'],
-  ['close', 'mqttv50'],
-  ['close', 'mqttv311'],
 ])('a name refused with %s over %s becomes dead letters, and the rest flows', async (answer, protocolVersion) => {
   const { hub, client, letters, info } = await open(refusing(answer), { protocolVersion });
   for (const n of numbered(300)) await Promise.all([client.publish('no', `bad${n}`), client.publish('yes', n)]);
@@ -60,6 +58,26 @@ test.each([
   await expect.poll(info).toMatchObject({ lag: 0, dropped: 300, deadLetters: 300 });
   expect(hub.received('connect').length).toBeLessThan(100);
 });
+
+test.each(['mqttv50', 'mqttv311'])(
+  'a name that ends connections over %s is held, and the rest flows',
+  async (protocolVersion) => {
+    let isForbidden = true;
+    const onPublish = (text) => (isForbidden && text.startsWith('bad') ? 'close' : 0);
+    const { hub, client, letters, info } = await open({ onPublish }, { protocolVersion, maxRestartDelayMs: 1000 });
+    for (const n of numbered(300)) await Promise.all([client.publish('no', `bad${n}`), client.publish('yes', n)]);
+    await expect.poll(() => [...new Set(hub.accepted)]).toEqual(numbered(300));
+    await expect.poll(() => info().held + info().deadLetters).toBe(300);
+    expect(hub.received('connect').length).toBeLessThan(100);
+    isForbidden = false;
+    await expect.poll(info).toMatchObject({ lag: 0 });
+    const attempted = hub.received('publish').map(({ payload }) => `${payload}`);
+    const [dead, delivered] = [await letters(), hub.accepted.filter((text) => text.startsWith('bad'))];
+    expect([...dead, ...delivered]).toEqual(numbered(300).map((n) => `bad${n}`));
+    expect(dead.filter((text) => !attempted.includes(text))).toEqual([]);
+    expect(dead.length).toBeLessThan(20);
+  },
+);
 
 test.each([
   ['another message with its name passes', 'a', 0],

@@ -6,8 +6,6 @@ import { decodeServerPacket } from '../../src/bridges/client-codec.ts';
 import { keptFilters } from '../../src/bridges/edited-filters.ts';
 import { LoopMarks } from '../../src/bridges/loop-marks.ts';
 import { Progress } from '../../src/bridges/progress.ts';
-import { Refusals } from '../../src/bridges/refusals.ts';
-import { SendWindow } from '../../src/bridges/send-window.ts';
 import { TopicRules } from '../../src/bridges/topic-rules.ts';
 import { MqttError } from '../../src/errors.ts';
 
@@ -74,68 +72,6 @@ describe('loop marks', () => {
     expect(marks.add('16', message('x', looping))).toBeUndefined();
     expect(copied).toHaveLength(1);
   });
-});
-
-describe('the send window', () => {
-  /** Plays connections to a broker that closes the connection when `fails` says so. @returns what is not delivered */
-  function play(count, fails, connections) {
-    const refusals = new Refusals();
-    const pending = new Set(Array.from({ length: count }, (_, at) => at + 1));
-    for (let connection = 0; connection < connections && pending.size > 0; connection++) {
-      const window = new SendWindow(4, refusals);
-      for (const packetId of pending)
-        window.add({ packetId, qos: 1, dup: connection > 0, topic: `${packetId}`, payload: [] }, connection);
-      const sent = [];
-      for (let isRetried = false; ; ) {
-        for (let packet = window.next(); packet !== undefined; packet = window.next()) sent.push(packet.packetId);
-        const packetId = sent.shift();
-        if (packetId === undefined && isRetried) break;
-        if (packetId === undefined) {
-          window.retrySetAside();
-          isRetried = true;
-        } else if (fails(packetId, connection)) {
-          window.failed(connection);
-          break;
-        } else {
-          pending.delete(packetId);
-          window.settled(packetId);
-        }
-      }
-    }
-    return [...pending];
-  }
-
-  test('delivers all but the messages that the broker always fails on, also after it has failed on all', () => {
-    const someIds = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 5 });
-    fc.assert(
-      fc.property(someIds, fc.nat(80), (bad, until) => {
-        const fails = (packetId, connection) => connection < until || bad.includes(packetId);
-        expect(play(30, fails, 200)).toEqual([...bad].sort());
-      }),
-    );
-  });
-});
-
-test.each([
-  ['kept while their name passes at a limited rate', 'a', false],
-  ['given up while only other names pass', 'b', true],
-])('many messages that exceed a quota are %s', (_, passing, isFinal) => {
-  const refusals = new Refusals();
-  const packets = Array.from({ length: 200 }, (_, at) => ({ packetId: at + 1, topic: 'a', payload: [] }));
-  for (const packet of packets) refusals.refused(packet, 0x97, 0);
-  refusals.accepted({ topic: passing, payload: [] });
-  refusals.refused(packets[0], 0x97, 1000);
-  expect(refusals.isFinal(packets[0], 1000)).toBe(isFinal);
-});
-
-test('a broker that fails on every message gets none blamed for five minutes', () => {
-  const refusals = new Refusals();
-  const packet = { packetId: 1, topic: 'a', payload: [] };
-  const isFinalAt = (now) => {
-    refusals.refused(packet, 'closed', now);
-    return refusals.isFinal(packet, now);
-  };
-  expect([0, 0, 1000, 299_000, 300_000].map(isFinalAt)).toEqual([false, false, false, false, true]);
 });
 
 test.each([

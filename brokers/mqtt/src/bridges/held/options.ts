@@ -22,5 +22,6 @@ export interface HoldOptions {
   readonly maxRetryMs: number;
   readonly deadLetters: BridgeDeadLetters;
   readonly counters: BridgeCounters;
+  /** Shows a problem that does not end the connection. */
   report(problem: string): void;
 }

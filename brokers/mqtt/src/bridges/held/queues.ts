@@ -16,7 +16,7 @@ export interface HeldQueue {
   /** The checksum of its latest retained message. */
   retained?: number | undefined;
   /** The other broker's latest answer to a retry. It is not stored. */
-  answer?: 'accepted' | Refusal;
+  answer?: 'accepted' | Refusal | undefined;
 }
 
 interface Refusal {

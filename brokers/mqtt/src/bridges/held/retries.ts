@@ -22,6 +22,13 @@ export interface RetryEvents {
   isCheapToReconnect(): boolean;
 }
 
+interface Outcome {
+  /** The message was accepted or given up. Otherwise it stays held. */
+  readonly isSettled: boolean;
+  /** What the attempt says about its name, if anything. */
+  readonly answer: 'accepted' | 'refused' | 'unknown' | undefined;
+}
+
 /**
  * Retries the held messages on one connection: the oldest of each name, and the rest once that is accepted. Their
  * packet ids belong to the local session, which completes a QoS 2 exchange after a crash.
@@ -74,33 +81,19 @@ export class HeldRetries {
     if ((held.queues.pausedUntil ?? now) <= now) held.queues.pausedUntil = now + PAUSE_FACTOR * retryMs;
   }
 
-  refused(one: HeldMessage): void {
-    const { clock, held, retryMs, maxRetryMs } = this.#options;
-    const queue = held.queues.holding(one.key, one.offset);
-    if (queue === undefined || this.isBlocked(one)) return;
-    const delayMs = typeof queue.answer === 'object' ? Math.min(2 * queue.answer.delayMs, maxRetryMs) : retryMs;
-    const spreadMs = held.queues.size * RETRY_MS_PER_NAME;
-    queue.answer = { at: trustedTime(clock), delayMs, retryAt: clock.monotonic() + Math.max(delayMs, spreadMs) };
-  }
-
-  /** Ends an attempt. The message stays held. */
-  putBack(packetId: number): void {
-    this.#options.local.finish(packetId);
-    this.#ended(packetId);
-  }
-
-  /** A message was accepted or dropped. Calls `then` once it is not held, which is at once for most. */
-  settle(packetId: number, then: () => void): void {
-    const one = this.#options.local.retried.get(packetId);
-    if (one === undefined) then();
-    else {
-      this.#open(one);
-      void this.#store(one).then(() => {
-        if (this.#options.signal.aborted) return;
-        then();
-        this.#ended(packetId);
-      });
-    }
+  /** Ends an attempt. Calls `free` once that is stored, which is at once if the message stays held. */
+  end(packetId: number, { isSettled, answer }: Outcome, free: () => void): void {
+    const { local, signal } = this.#options;
+    const one = local.retried.get(packetId);
+    if (one === undefined) return;
+    this.#note(one, answer);
+    const ended = (): void => {
+      free();
+      local.retried.delete(packetId);
+      this.#answered.notifyAll();
+    };
+    if (isSettled) void this.#store(one).then(() => signal.aborted || ended());
+    else ended();
   }
 
   placeOf({ source }: HeldMessage): ShardOffset | undefined {
@@ -159,7 +152,7 @@ export class HeldRetries {
       const inTime = messages.findIndex(({ message }) => message.timestamp > deadline);
       if (inTime !== 0) await Promise.all(messages.splice(0, inTime < 0 ? Infinity : inTime).map(this.#giveUp, this));
       else {
-        await this.#send(messages.splice(0, answer === 'accepted' ? Infinity : 1));
+        await this.#send(messages.splice(0, typeof answer === 'object' ? 1 : Infinity));
         if (queue.answer !== 'accepted') return false;
       }
     }
@@ -187,7 +180,7 @@ export class HeldRetries {
       const packet = toPublish(outbound, 0, 5, trustedTime(clock));
       if (packet !== undefined && local.mayRead(message.topic))
         return [{ ...packet, packetId: await local.reserve(one, shard) }];
-      this.#open(one);
+      this.#note(one, 'accepted');
       if (packet === undefined) local.messageExpired();
       else counters.drop('out', 'no_rule', message.topic, 'mqttOnly excludes its name now');
       await this.#store(one);
@@ -199,14 +192,17 @@ export class HeldRetries {
     await this.#answered.until(() => !packets.some(({ packetId }) => local.retried.has(packetId)));
   }
 
-  #open(one: HeldMessage): void {
-    const queue = this.#options.held.queues.holding(one.key, one.offset);
-    if (queue !== undefined && !this.isBlocked(one)) queue.answer = 'accepted';
-  }
-
-  #ended(packetId: number): void {
-    this.#options.local.retried.delete(packetId);
-    this.#answered.notifyAll();
+  #note(one: HeldMessage, answer: Outcome['answer']): void {
+    const { clock, held, retryMs, maxRetryMs } = this.#options;
+    const queue = held.queues.holding(one.key, one.offset);
+    if (queue === undefined || answer === undefined || this.isBlocked(one)) return;
+    const delayMs = typeof queue.answer === 'object' ? Math.min(2 * queue.answer.delayMs, maxRetryMs) : retryMs;
+    const retryAt = clock.monotonic() + Math.max(delayMs, held.queues.size * RETRY_MS_PER_NAME);
+    queue.answer = {
+      accepted: 'accepted' as const,
+      unknown: undefined,
+      refused: { at: trustedTime(clock), delayMs, retryAt },
+    }[answer];
   }
 
   /** Resolves when the settlement is durable, or the connection has ended. */

@@ -1,0 +1,405 @@
+/**
+ * The outgoing side of a bridge, as a state machine with one {@link OutgoingMessage} for each packet id. It has no
+ * socket, timer or storage, and outlives connections. Events come in as calls, and effects leave through the port.
+ */
+import { lruSet } from '@robustmq/broker-common/internal';
+import type { Puback } from '../../codec/packet/puback.ts';
+import type { Publish } from '../../codec/packet/publish.ts';
+import type { Pubrec } from '../../codec/packet/pubrec.ts';
+import { REASON } from '../../codec/reason-codes.ts';
+import { FAILURE } from '../../session/session.ts';
+import { EMPTY_PUBLISH } from '../client-codec.ts';
+import { MAX_WINDOW } from '../settings.ts';
+import type { OutgoingMessage, Refusal } from './message.ts';
+import { closesConnections, isBlamed, Refusals } from './refusals.ts';
+
+/** The first delay before a message is tried again. */
+export const RETRY_MS = 1000;
+/** A message of QoS 0, or one that was not authorized, may be the cause if the connection ends within this time. */
+const BLAME_MS = 2000;
+/** The longest time for which the link must hold before a message is sent again. */
+const MAX_PROOF_MS = 60_000;
+/** A message may test an earlier one only this soon after its strike. Later, the other broker may have recovered. */
+const TEST_WITHIN_MS = 30_000;
+/** How long an accepted message shows that its name is permitted. */
+const PERMIT_MS = 5000;
+/** A name without a permit costs a round trip. Up to this many waiting names keep their order all the same. */
+const MAX_ORDERED_NAMES = 4;
+const STATE_AFTER = { retry: 'retrying', hold: 'holding', 'dead-letter': 'dead-lettering' } as const;
+
+/** One connection, and the local session that takes part in it. */
+export interface OutgoingPort {
+  /** The number of messages that may be in flight. */
+  readonly window: number;
+  /** MQTT 3.1.1 has no refusals. */
+  readonly hasRefusals: boolean;
+  readonly hasQos2: boolean;
+  readonly maxRetryMs: number;
+  isWritable(): boolean;
+  publish(packet: Publish): void;
+  ping(): void;
+  /** If earlier messages with its name are held: the answer to the latest attempt at those. */
+  behindHeld(message: OutgoingMessage): 'refused' | 'accepted' | 'unknown' | undefined;
+  accepted(): void;
+  refused(packet: Publish, reason: number): void;
+  /** A message of QoS 0 was not sent before the connection ended. */
+  dropped(packet: Publish): void;
+  /** These two store the message, and then call {@link Outgoing.stored}. One that cannot be held is offered again. */
+  hold(message: OutgoingMessage): void;
+  deadLetter(message: OutgoingMessage, refusal: Refusal): void;
+  /** Frees the message in the local session. If `needsRelease`, that then sends a PUBREL until it is answered. */
+  end(message: OutgoingMessage, needsRelease: boolean): void;
+}
+
+/** What the end of a connection means for the next. */
+export interface Ending {
+  /** A message came closer to its verdict. */
+  readonly hasProgressed?: boolean;
+  /** The other broker ends the connection for a name that is held. */
+  readonly isDenial?: boolean;
+  readonly reconnectsAtOnce?: boolean;
+}
+
+export class Outgoing {
+  readonly refusals: Refusals;
+  readonly #messages = new Map<number, OutgoingMessage>();
+  /** The messages that are `queued` or `retrying`, by position. Those of QoS 0 are only here. */
+  #line: OutgoingMessage[] = [];
+  /** The messages that are `sent` or `releasing`, oldest first. */
+  readonly #inFlight = new Set<OutgoingMessage>();
+  #port: OutgoingPort | undefined;
+  /** By name: until when it counts as permitted. */
+  readonly #permits = new Map<string, number>();
+  #positions = 0;
+  /** While the link shows that it holds, before a message with strikes is sent. */
+  #proof: { readonly message: OutgoingMessage; pings: number; readonly until: number } | undefined;
+  /** This message may overtake one that ends connections, to test whether the other broker accepts any. */
+  #test: { readonly message: OutgoingMessage; readonly until: number } | undefined;
+  /** Whether it knows every message that the local session has sent. */
+  #hasHistory = false;
+  #sentQos0At = -Infinity;
+  /** When the latest answer came, if it was "not authorized". */
+  #deniedAt = -Infinity;
+
+  constructor(dropRefusedAfterMs?: number) {
+    this.refusals = new Refusals(dropRefusedAfterMs);
+  }
+
+  /** The message that has been in flight longest. */
+  get oldest(): OutgoingMessage | undefined {
+    return this.#inFlight.values().next().value;
+  }
+
+  /** Whether a message waits for the other broker, or to be stored. */
+  get isWaiting(): boolean {
+    return this.#all().some(({ state }) => state !== 'awaited');
+  }
+
+  /** When {@link pump} is due without another event. */
+  wakeAt(now: number): number {
+    const times = this.#line.flatMap(({ state, at }) => (state === 'retrying' ? at : []));
+    return Math.min(...[...times, this.#proof?.until ?? Infinity].filter((time) => time > now));
+  }
+
+  /** Whether the message waits for a retry, or behind one that does. */
+  isDeferred(packetId: number): boolean {
+    const { state, packet } = this.#messages.get(packetId) ?? {};
+    return (
+      state === 'retrying' || this.#line.some((other) => blocksName(other) && other.packet.topic === packet?.topic)
+    );
+  }
+
+  hasDeferredRetained(name: string): boolean {
+    return this.#line.some(({ packet }) => packet.retain && packet.topic === name && this.isDeferred(packet.packetId));
+  }
+
+  /** `packetIds` are those that the local session has in flight. */
+  connected(port: OutgoingPort, packetIds: ReadonlySet<number>): void {
+    this.#port = port;
+    this.#permits.clear();
+    this.#line = [];
+    this.#inFlight.clear();
+    this.#proof = undefined;
+    this.#sentQos0At = this.#deniedAt = -Infinity;
+    // another node or an earlier process may have sent them
+    for (const packetId of this.#hasHistory ? [] : packetIds) this.#placeholder(packetId).isInDoubt = true;
+    this.#hasHistory = true;
+    for (const [packetId, message] of this.#messages)
+      if (packetIds.has(packetId)) message.state = 'awaited';
+      else this.#messages.delete(packetId);
+  }
+
+  /** The local session offers a message. Without `packet` it is not passed on; `too_large` makes it a dead letter. */
+  offer(original: Publish, packet: Publish | 'too_large' | undefined, isHeld: boolean, now: number): void {
+    const known = this.#messages.get(original.packetId);
+    const isReturned = known?.state === 'holding';
+    const message = known !== undefined && (isReturned || original.dup) ? known : newMessage(original);
+    const current = typeof packet === 'object' ? packet : original;
+    Object.assign(message, { state: 'queued', original, packet: current, isHeld });
+    if (!isReturned) message.position = ++this.#positions;
+    else message.refusal = undefined;
+    if (original.qos > 0) this.#messages.set(original.packetId, message);
+    if (packet === undefined) this.#end(message);
+    else if (packet === 'too_large') this.#refused(message, REASON.packetTooLarge, now);
+    else if (packet.qos === 0 && original.qos > 0) {
+      this.#end(message);
+      this.#enqueue({ ...newMessage(packet), position: message.position });
+    } else if (message.refusal !== undefined && (message.refusal.verdict !== 'retry' || closesConnections(message)))
+      this.#follow(message, now);
+    else this.#enqueue(message);
+  }
+
+  /** Sends what can be sent now. @returns whether a further message could be sent at once */
+  pump(now: number): boolean {
+    const port = this.#port;
+    if (port === undefined) return false;
+    this.#queueDue(now);
+    while (port.isWritable()) {
+      const message = this.#proof?.message ?? this.#next(port, now);
+      if (message === undefined)
+        return this.#inFlight.size < port.window && this.#line.filter(({ isHeld }) => !isHeld).length < MAX_WINDOW;
+      const { packet } = message;
+      // the other broker may have a message that is in doubt, so only its answer can say whether to hold it
+      if (packet.qos > 0 && !mayBeReceived(message) && port.behindHeld(message) !== undefined) {
+        this.#proof = undefined;
+        this.#leaveLine(message, 'holding');
+        message.refusal = undefined;
+        port.hold(message);
+      } else if (this.#maySend(message, port, now)) this.#send(message, port, now);
+      else break;
+    }
+    return false;
+  }
+
+  pinged(): void {
+    if (this.#proof !== undefined && --this.#proof.pings > 0) this.#port?.ping();
+  }
+
+  answered({ type, packetId, reason }: Puback | Pubrec, now: number): void {
+    const message = this.#messages.get(packetId);
+    if (message?.state !== 'sent') return;
+    const isDenied = reason === REASON.notAuthorized;
+    this.#deniedAt = isDenied ? now : -Infinity;
+    const isPermitted = !isDenied && this.#port?.behindHeld(message) === undefined;
+    lruSet(this.#permits, message.packet.topic, isPermitted ? now + PERMIT_MS : 0, MAX_WINDOW);
+    this.#inFlight.delete(message);
+    if (message.strikes > 0) this.refusals.acquit(this.#messages.values());
+    if (reason >= FAILURE) this.#refused(message, reason, now);
+    else {
+      this.refusals.accepted(message.packet);
+      this.#passed(message);
+      message.refusal = undefined;
+      this.#end(message, type === 'pubrec' && message.packet.qos === 2);
+    }
+  }
+
+  /** The local session sends a PUBREL, perhaps for a message of an earlier connection. */
+  released(packetId: number): void {
+    this.#inFlight.add(Object.assign(this.#placeholder(packetId), { state: 'releasing' }));
+  }
+
+  /** The other broker has sent a PUBCOMP. @returns whether it was expected */
+  completed(packetId: number): boolean {
+    const message = this.#messages.get(packetId);
+    return message?.state === 'releasing' && this.#inFlight.delete(message) && this.#messages.delete(packetId);
+  }
+
+  /** A message that was `holding` or `dead-lettering` is stored. */
+  stored({ packetId }: Publish): void {
+    const message = this.#messages.get(packetId);
+    if (message?.state === 'holding' || message?.state === 'dead-lettering') this.#end(message);
+  }
+
+  /** `local`: the cause is unrelated to any message. */
+  closed(cause: 'peer' | 'denied' | 'local', now: number): Ending {
+    const sent = [...this.#inFlight].filter(({ state }) => state === 'sent');
+    const test = this.#test?.message;
+    this.#test = undefined;
+    for (const message of this.#inFlight) message.isInDoubt = true;
+    this.#hasHistory = cause !== 'local';
+    for (const { packet } of this.#line) if (packet.qos === 0) this.#port?.dropped(packet);
+    // mosquitto 2.0.11 closes the connection after it has refused a message
+    if (cause !== 'local' && now - this.#deniedAt < BLAME_MS) return { hasProgressed: true, isDenial: true };
+    if (cause !== 'local' && now - this.#sentQos0At < BLAME_MS) this.refusals.closedOnQos0(now);
+    const isDenial = cause === 'denied';
+    if (sent.length === 0 && !isDenial) this.refusals.acquit(this.#messages.values());
+    const [message] = sent;
+    if (cause === 'local' || message === undefined || this.#inFlight.size > 1) return { isDenial };
+    // a link that lasted this long has not broken at the message: the other broker has left it unanswered
+    message.exposureMs = now - message.at > MAX_PROOF_MS ? 0 : now - message.at;
+    const [wasClosing, name] = [closesConnections(message), message.packet.topic];
+    const verdict = this.refusals.refused(message, isDenial ? REASON.notAuthorized : 'closed', this.#all(), now);
+    if (verdict !== 'retry') return { hasProgressed: true, isDenial: verdict === 'hold' || message.isHeld };
+    if (message === test) return {};
+    if (!closesConnections(message) || isBeingProven(message)) return { hasProgressed: true };
+    // the next message in order, unless that ends connections too
+    const rank = (other: OutgoingMessage): number => (closesConnections(other) ? other.strikes : 0);
+    const [next] = this.#line
+      .filter(({ packet }) => packet.topic === name && packet.qos > 0)
+      .sort((a, b) => rank(a) - rank(b));
+    if (next !== undefined && !message.hasNamePassed) this.#test = { message: next, until: now + TEST_WITHIN_MS };
+    return { hasProgressed: !wasClosing, reconnectsAtOnce: this.#test !== undefined };
+  }
+
+  /** The message with this id, or a substitute if only the id is known. */
+  #placeholder(packetId: number): OutgoingMessage {
+    const message = this.#messages.get(packetId) ?? newMessage({ ...EMPTY_PUBLISH, qos: 2, packetId });
+    this.#messages.set(packetId, message);
+    return message;
+  }
+
+  #all(): OutgoingMessage[] {
+    return [...this.#messages.values()];
+  }
+
+  #refused(message: OutgoingMessage, answer: number, now: number): void {
+    this.#port?.refused(message.packet, answer);
+    this.refusals.refused(message, answer, this.#all(), now);
+    this.#follow(message, now);
+  }
+
+  /** Carries out the verdict of the message's latest refusal. */
+  #follow(message: OutgoingMessage, now: number): void {
+    const [port, { refusal }] = [this.#port, message];
+    if (port === undefined || refusal === undefined) return;
+    message.state = STATE_AFTER[refusal.verdict];
+    // waiting as long as the refusal has lasted doubles the delay each time
+    message.at = now + Math.min(Math.max(RETRY_MS, now - refusal.since), port.maxRetryMs);
+    if (refusal.verdict === 'dead-letter') port.deadLetter(message, refusal.answer);
+    else if (refusal.verdict === 'hold') port.hold(message);
+    else this.#enqueue(message);
+  }
+
+  /**
+   * Of those that end connections, one is tried at a time. One that was overtaken goes at once, because its next strike
+   * is conclusive. Otherwise they take turns, so that one that always fails cannot keep the others back.
+   */
+  #queueDue(now: number): void {
+    const isUrgent = (one: OutgoingMessage): boolean =>
+      isBeingProven(one) || (!isBlamed(one) && this.refusals.isOvertaken(one));
+    const rank = (one: OutgoingMessage): number => (isUrgent(one) ? 0 : one.strikes);
+    const blocked = new Set<string>();
+    let first: OutgoingMessage | undefined;
+    for (const message of this.#line) {
+      if (message.state !== 'retrying') continue;
+      const isDue = message.at <= now || message.refusal === undefined;
+      if (!closesConnections(message)) message.state = isDue ? 'queued' : 'retrying';
+      else if (!blocked.has(message.packet.topic) && (isDue || isUrgent(message)))
+        first = first !== undefined && rank(first) <= rank(message) ? first : message;
+      if (blocksName(message)) blocked.add(message.packet.topic);
+    }
+    const isTried = (message: OutgoingMessage): boolean => message.state !== 'retrying' && closesConnections(message);
+    if (first !== undefined && ![...this.#line, ...this.#inFlight].some(isTried)) first.state = 'queued';
+  }
+
+  /** The first message that does not wait for an earlier one with its name. */
+  #next(port: OutgoingPort, now: number): OutgoingMessage | undefined {
+    // held messages are older than the others with their name, although they join the line later
+    const keyOf = ({ isHeld, packet }: OutgoingMessage): string => `${isHeld} ${packet.topic}`;
+    let blocked: Set<string> | undefined;
+    for (const message of this.#line) {
+      const { state, packet } = message;
+      if (message === this.#test?.message && now < this.#test.until) return message;
+      if (packet.qos > 0 && blocked?.has(keyOf(message))) continue;
+      if (blocksName(message) || this.#waitsForHeld(message, port))
+        blocked = (blocked ?? new Set()).add(keyOf(message));
+      else if (state === 'retrying') continue;
+      else if (!port.hasRefusals || !this.#lacksPermit(packet, now)) return message;
+      else if (
+        now - (this.oldest?.at ?? now) < RETRY_MS &&
+        new Set(this.#line.map((one) => one.packet.topic)).size <= MAX_ORDERED_NAMES
+      )
+        break;
+    }
+    return undefined;
+  }
+
+  /** While the held messages of a busy name are being sent, it must stop adding to them. */
+  #waitsForHeld(message: OutgoingMessage, port: OutgoingPort): boolean {
+    const answer = message.packet.qos === 0 ? undefined : port.behindHeld(message);
+    if (mayBeReceived(message)) return answer === 'accepted' || answer === 'unknown';
+    return answer === 'accepted' && this.#line.filter(({ isHeld }) => !isHeld).length < MAX_WINDOW / 2;
+  }
+
+  /** Otherwise a permission that returns between two messages of a name would let the second overtake the first. */
+  #lacksPermit({ topic }: Publish, now: number): boolean {
+    if (now < (this.#permits.get(topic) ?? 0)) return false;
+    return [...this.#inFlight].some(({ state, packet }) => state === 'sent' && packet.topic === topic);
+  }
+
+  /** A message that may have ended a connection goes alone, so that the next end can be attributed. */
+  #maySend(message: OutgoingMessage, port: OutgoingPort, now: number): boolean {
+    const pings = message.packet.qos > 0 ? this.refusals.pingsBefore(message) : 0;
+    const goesAlone = (one: OutgoingMessage): boolean =>
+      one.state !== 'releasing' && (one.isInDoubt || one === this.#test?.message || this.refusals.pingsBefore(one) > 0);
+    const { oldest } = this;
+    if (oldest !== undefined) {
+      if (goesAlone(oldest)) return false;
+      return message.packet.qos === 0 || (this.#inFlight.size < port.window && !goesAlone(message));
+    }
+    if (pings === 0) return true;
+    if (this.#proof === undefined) {
+      this.#proof = { message, pings, until: now + Math.min(pings * message.exposureMs, MAX_PROOF_MS) };
+      port.ping();
+    }
+    return this.#proof.pings <= 0 && now >= this.#proof.until;
+  }
+
+  #send(message: OutgoingMessage, port: OutgoingPort, now: number): void {
+    const { packet } = message;
+    this.#proof = undefined;
+    this.#leaveLine(message, 'sent');
+    message.at = now;
+    port.publish(packet.retain && message.isSuperseded ? { ...packet, retain: false } : packet);
+    if (packet.qos > 0) this.#inFlight.add(message);
+    else this.#passed(message);
+    if (packet.qos === 0) this.#sentQos0At = now;
+  }
+
+  /** Tells the earlier messages with its name that this one has overtaken them. */
+  #passed({ packet, position }: OutgoingMessage): void {
+    this.#port?.accepted();
+    for (const other of packet.retain ? [...this.#line, ...this.#inFlight] : this.#line) {
+      if (other.packet.topic !== packet.topic) continue;
+      other.hasNamePassed ||= packet.qos > 0 && other.refusal !== undefined;
+      other.isSuperseded ||= packet.retain && other.position < position;
+    }
+  }
+
+  /** If an earlier connection may have left the packet id in use, a later message would be taken for a duplicate. */
+  #end(message: OutgoingMessage, isReceived = false): void {
+    const { qos, packetId } = message.original;
+    if (qos === 0) return;
+    const needsRelease = isReceived || (qos === 2 && message.isInDoubt && this.#port?.hasQos2 === true);
+    this.#port?.end(message, needsRelease);
+    if (needsRelease) this.released(packetId);
+    else this.#messages.delete(packetId);
+  }
+
+  #enqueue(message: OutgoingMessage): void {
+    this.#line.splice(this.#line.findLastIndex(({ position }) => position < message.position) + 1, 0, message);
+  }
+
+  #leaveLine(message: OutgoingMessage, state: 'sent' | 'holding'): void {
+    this.#line.splice(this.#line.indexOf(message), 1);
+    message.state = state;
+  }
+}
+
+function newMessage(packet: Publish): OutgoingMessage {
+  const counts = { position: 0, strikes: 0, exposureMs: 0, proofs: 0, at: 0 };
+  return { state: 'queued', original: packet, packet, isHeld: false, isInDoubt: false, ...counts };
+}
+
+function mayBeReceived({ packet, isInDoubt }: OutgoingMessage): boolean {
+  return isInDoubt && packet.qos === 2;
+}
+
+/** Later messages overtake one that the other broker has refused, but not one that the link may have failed. */
+function blocksName(message: OutgoingMessage): boolean {
+  return message.state === 'retrying' && closesConnections(message) && !(isBlamed(message) && message.hasNamePassed);
+}
+
+function isBeingProven(message: OutgoingMessage): boolean {
+  return message.proofs > 0 && !isBlamed(message);
+}

@@ -1,0 +1,46 @@
+import type { Publish } from '../../codec/packet/publish.ts';
+
+/**
+ * - `queued`: it is sent in its turn.
+ * - `sent`: the other broker has not answered yet.
+ * - `releasing`: only its packet id is left, until the PUBCOMP.
+ * - `retrying`: it is queued again later.
+ * - `holding`, `dead-lettering`: it is being stored, and the local session keeps it until then.
+ * - `awaited`: it is from an earlier connection, and the local session has yet to offer it again.
+ */
+export type State = 'queued' | 'sent' | 'releasing' | 'retrying' | 'holding' | 'dead-lettering' | 'awaited';
+
+/** A reason code, or `closed` if the connection ended while only this message was in flight. */
+export type Refusal = number | 'closed';
+
+export type Verdict = 'retry' | 'hold' | 'dead-letter';
+
+/** One outgoing message, from when the local session offers it until its packet id is free on both sides. */
+export interface OutgoingMessage {
+  state: State;
+  /** As the local session has sent it, and as the other broker gets it. */
+  original: Publish;
+  packet: Publish;
+  /** Its place among the messages of this connection. */
+  position: number;
+  /** It comes from the log of held messages. */
+  isHeld: boolean;
+  /** It was in flight when a connection ended, so the other broker may have it. */
+  isInDoubt: boolean;
+  /** A later retained message with its name was sent, and must not be replaced. */
+  isSuperseded?: boolean;
+  /** The connections that ended at this message since the link last failed by itself. */
+  strikes: number;
+  /** How long the latest of them lasted after it was sent. */
+  exposureMs: number;
+  /** Its strikes since it was found to end connections and another message has passed. */
+  proofs: number;
+  /** Its latest refusal. `since` is the time of the first, and `accepted` counts the messages that passed before. */
+  refusal?:
+    | { readonly answer: Refusal; readonly verdict: Verdict; readonly since: number; readonly accepted: number }
+    | undefined;
+  /** Another message with its name was accepted since then, as happens under a rate limit. */
+  hasNamePassed?: boolean;
+  /** When it was sent, or when it is due again. */
+  at: number;
+}

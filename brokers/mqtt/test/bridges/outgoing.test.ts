@@ -1,0 +1,118 @@
+/** The state machine of a bridge's outgoing side, with a session and another broker that answer at once. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { SeededRandom } from '../../../../core/src/testing/virtual-clock.ts';
+import { seed } from '../../../../test/support/seeds.ts';
+import { Outgoing } from '../../src/bridges/outgoing/machine.ts';
+
+/**
+ * Plays connections of at most a minute. `answer` returns a reason code or `close` for a message, and `breaks` is asked
+ * after each other packet.
+ */
+function play(
+  names,
+  { answer = (_id, _connection, _now) => 0, breaks = () => false, connections = 300, limitMs = undefined },
+) {
+  const machine = new Outgoing(limitMs);
+  const pending = new Map(names.map((topic, at) => [at + 1, { topic, dup: false }]));
+  const result = { delivered: [], dead: [], held: [], pending };
+  let now = 0;
+  for (let connection = 0; connection < connections && pending.size > 0; connection++) {
+    const wire = [];
+    const store = (list) => (message) => {
+      list.push(message.original.packetId);
+      machine.stored(message.original);
+    };
+    const port = {
+      window: 4,
+      hasRefusals: true,
+      maxRetryMs: 30_000,
+      isWritable: () => true,
+      publish: ({ packetId }) => wire.push(packetId),
+      ping: () => wire.push('ping'),
+      behindHeld: () => undefined,
+      accepted() {},
+      refused() {},
+      hold: store(result.held),
+      deadLetter: store(result.dead),
+      end: ({ original }) => pending.delete(original.packetId),
+    };
+    machine.connected(port, new Set(connection === 0 ? [] : pending.keys()));
+    for (const [packetId, message] of pending) {
+      const packet = { ...message, packetId, qos: 1, payload: [] };
+      message.dup = true;
+      machine.offer(packet, packet, false, now);
+    }
+    for (const end = now + 60_000; now < end && pending.size > 0; now++) {
+      machine.pump(now);
+      const packetId = wire.shift();
+      if (packetId === undefined) now = Math.min(machine.wakeAt(now), end) - 1;
+      else if (breaks()) break;
+      else if (packetId === 'ping') machine.pinged();
+      else {
+        const reason = answer(packetId, connection, now);
+        if (reason === 'close') break;
+        if (reason === 0) result.delivered.push(packetId);
+        machine.answered({ type: 'puback', packetId, reason }, now);
+      }
+    }
+    if (!machine.closed('peer', now).reconnectsAtOnce) now += 1000;
+  }
+  return result;
+}
+
+const ids = (count) => Array.from({ length: count }, (_, at) => at + 1);
+
+test.each([0.01, 0.03, 0.1, 0.3, 0.6])(
+  'a link that breaks after %f of the packets costs no message or order',
+  (rate) => {
+    const random = new SeededRandom(seed);
+    for (let round = 0; round < 100; round++) {
+      const names = ids(200).map((id) => `${id % (1 + (round % 3))}`);
+      const { delivered, dead, held } = play(names, { breaks: () => random.next() < rate, connections: 100_000 });
+      expect([dead, held]).toEqual([[], []]);
+      const byName = (all) => Object.groupBy(all, (id) => names[id - 1]);
+      expect(byName(delivered)).toEqual(byName(ids(200)));
+    }
+  },
+);
+
+test('only the messages that always end the connection are given up or held, also after the broker has failed on all', () => {
+  const someIds = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 5 });
+  fc.assert(
+    fc.property(someIds, fc.nat(80), fc.constantFrom(1, 3, 30), (bad, until, names) => {
+      const answer = (id, connection) => (connection < until || bad.includes(id) ? 'close' : 0);
+      const { delivered, dead, held } = play(
+        ids(30).map((id) => `${id % names}`),
+        { answer },
+      );
+      expect([[...dead, ...held].sort(), delivered.length]).toEqual([bad.toSorted(), 30 - bad.length]);
+    }),
+  );
+});
+
+test('a broker that closes on every message gets none blamed, unless dropRefusedAfterMs is set', () => {
+  expect(play(['a', 'a', 'b'], { answer: () => 'close', connections: 3000 }).pending.size).toBe(3);
+  expect(play(['a', 'a', 'b'], { answer: () => 'close', limitMs: 60_000 }).dead.sort()).toEqual([1, 2, 3]);
+});
+
+test('a message that ends connections is held if its name fills the window', () => {
+  expect(play(Array(200).fill('a'), { answer: () => 'close', connections: 30 })).toMatchObject({
+    held: expect.arrayContaining([1]),
+    dead: [],
+  });
+});
+
+test.each([
+  ['kept while their name passes at a limited rate', 'a', false],
+  ['given up while only other names pass', 'b', true],
+])('many messages that exceed a quota are %s', (_, passing, isFinal) => {
+  let passedAt = 0;
+  const answer = (id, _, now) => {
+    if (id <= 200 || now < passedAt + 500) return 0x97;
+    passedAt = now;
+    return 0;
+  };
+  const { dead } = play([...Array(200).fill('a'), ...Array(50).fill(passing)], { answer, connections: 1 });
+  expect(dead.length > 0).toBe(isFinal);
+});

@@ -1,0 +1,225 @@
+/**
+ * A real broker with a bridge, on a virtual clock, against a link and another broker that fail at random.
+ * `ROBUST_BRIDGE_SEEDS=10000` runs more seeds, and `ROBUSTMQ_SEED` sets the first.
+ */
+import { syncBuiltinESMExports } from 'node:module';
+import net from 'node:net';
+import { recordsAt, TopicMapping, TopicRouter, toRecord } from '@robustmq/broker-common';
+import { encodeBatch } from '@robustmq/core';
+import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { cases, seed as firstSeed } from '../../../../test/support/seeds.ts';
+import { closeWorlds, World } from '../../../common/test/state/world.ts';
+import { startOn } from '../start-broker.ts';
+import { bridgeTo } from './helpers.ts';
+import { SimulatedPeer } from './simulated-peer.ts';
+
+const SEEDS = Number(process.env.ROBUST_BRIDGE_SEEDS ?? cases(200));
+const SEEDS_PER_TEST = 25;
+const NAMES = ['out/a', 'out/b', 'out/c'];
+let peer: SimulatedPeer;
+
+beforeAll(() => {
+  vi.spyOn(net, 'connect').mockImplementation(() => peer.accept());
+  syncBuiltinESMExports();
+});
+afterAll(() => {
+  vi.restoreAllMocks();
+  syncBuiltinESMExports();
+});
+
+const firsts = Array.from({ length: Math.ceil(SEEDS / SEEDS_PER_TEST) }, (_, at) => firstSeed + at * SEEDS_PER_TEST);
+test.each(firsts)(
+  'nothing is lost, hidden, reordered or wrongly given up: seeds from %i',
+  { timeout: 300_000 },
+  async (first) => {
+    for (let seed = first; seed < Math.min(first + SEEDS_PER_TEST, firstSeed + SEEDS); seed++) {
+      await simulate(seed);
+      await closeWorlds();
+    }
+  },
+);
+
+async function simulate(seed) {
+  const random = new SeededRandom(seed);
+  const chance = (share) => random.next() < share;
+  const pick = (...values) => values[Math.floor(random.next() * values.length)];
+  const version = pick(4, 5);
+  const plan = {
+    version,
+    names: NAMES.slice(0, pick(1, 3)),
+    qos: pick([1], [2], [2], [1, 2]),
+    burst: pick(3, 3, 10, 60),
+    link: pick('random', 'random', 'count', 'time', 'stable'),
+    restarts: pick([], [], ['stop'], ['stop', 'crash']),
+    forgets: chance(0.2),
+    delays: chance(0.3),
+    refusal: pick(
+      undefined,
+      undefined,
+      'poison',
+      'closes on a name',
+      ...(version === 5 ? ['denied', 'deny and close', 'quota', 'invalid'] : []),
+    ),
+  };
+  const clock = new VirtualClock();
+  // the jitter of reconnects would make fractions of a millisecond
+  clock.wall = () => Math.floor(VirtualClock.prototype.wall.call(clock));
+  peer = new SimulatedPeer(clock);
+  const site = await openSite(clock, new SeededRandom(-seed), version);
+  const sent = { out: [], in: [] };
+  const poison = new Set();
+  const seen = { crash: false, forgotten: new Set() };
+  await site.until(() => site.info().state === 'connected');
+  if (plan.delays) peer.delayMs = () => pick(0, 0, 0, 20, 300, 3000);
+
+  let isRefusing = false;
+  const answers = { denied: 0x87, 'deny and close': 'deny and close', 'closes on a name': 'close' };
+  peer.answer = (name, payload) => {
+    if (poison.has(payload)) return plan.refusal === 'poison' ? 'close' : 0x99;
+    if (plan.refusal === 'quota') return isRefusing && chance(0.7) ? 0x97 : 0;
+    return isRefusing && name === 'out/a' ? (answers[plan.refusal] ?? 0) : 0;
+  };
+  for (let round = 0; round < 6; round++) {
+    const [rate, count] = [pick(0.01, 0.03, 0.1, 0.3), 2 + Math.floor(random.next() * 20)];
+    peer.cuts = (packets) => (plan.link === 'random' ? chance(rate) : plan.link === 'count' && packets === count);
+    isRefusing = round >= 1 && round < 4;
+    for (let left = Math.ceil(random.next() * plan.burst); left > 0; left--) {
+      const message = { name: pick(...plan.names), payload: `${sent.out.length}`, qos: pick(...plan.qos) };
+      if (['poison', 'invalid'].includes(plan.refusal) && poison.size < 3 && chance(0.1)) poison.add(message.payload);
+      await site.publish(message);
+      sent.out.push(message);
+      const incoming = { name: 'in/a', payload: `${sent.in.length}`, qos: plan.qos.at(-1) };
+      if (chance(0.3) && peer.publish(incoming.name, incoming.payload, incoming.qos)) sent.in.push(incoming);
+    }
+    for (let left = pick(1, 3, 10); left > 0; left--) {
+      await clock.advance(Math.floor(random.next() * pick(30, 300, 1500)));
+      if (plan.link === 'time' || (plan.link !== 'stable' && chance(0.1))) peer.cut();
+    }
+    if (plan.forgets && chance(0.4)) for (const { payload } of peer.forgetSession()) seen.forgotten.add(payload);
+    const restart = chance(0.5) && pick(...plan.restarts);
+    if (restart) await site.restart(restart === 'crash');
+    seen.crash ||= restart === 'crash';
+  }
+
+  peer.cuts = () => false;
+  peer.delayMs = () => 0;
+  const about = `seed ${seed}: ${JSON.stringify(plan)}`;
+  const isIdle = () => site.info().lag === 0 && peer.unreleased.size + peer.outbox.length === 0;
+  // a message that ends connections is given up only while others pass
+  const isDone = await site.until(async (second) => {
+    if (second % 30 === 29 && poison.size > 0) await site.publish({ name: plan.names[0], payload: 'later', qos: 1 });
+    const ended = new Set([
+      ...peer.delivered.map((one) => one.split(' ')[1]),
+      ...(await site.values('.bridge-dead.hub')),
+    ]);
+    return sent.out.every(({ payload }) => ended.has(payload)) && isIdle();
+  });
+  const [dead, stored] = [await site.values('.bridge-dead.hub'), await site.values('in')];
+  await site.close();
+  const delivered = peer.delivered.map((one) => one.split(' ')[1]);
+  const isMissing = ({ payload }) => !delivered.includes(payload) && !dead.includes(payload);
+  expect.soft({ missing: sent.out.filter(isMissing), unreleased: [...peer.unreleased], isDone }, about).toEqual({
+    missing: [],
+    unreleased: [],
+    isDone: true,
+  });
+  const isBlameless = (payload) =>
+    !poison.has(payload) && !(plan.refusal === 'closes on a name' && sent.out[payload]?.name === 'out/a');
+  expect.soft(dead.filter(isBlameless), about).toEqual([]);
+  expect
+    .soft(
+      sent.in.filter(({ payload }) => !stored.includes(payload) && !seen.forgotten.has(payload)),
+      about,
+    )
+    .toEqual([]);
+  const repeatedIn = (got, messages) =>
+    messages.filter(({ payload, qos }) => qos === 2 && got.indexOf(payload) !== got.lastIndexOf(payload));
+  if (!plan.forgets)
+    expect.soft([repeatedIn(delivered, sent.out), repeatedIn(stored, sent.in)], about).toEqual([[], []]);
+  // later messages overtake one that gets a vague reason code
+  if (plan.refusal === 'quota') return;
+  // after a crash, the stored messages of QoS 2 are repeated before the log is read again
+  const orders = Map.groupBy(sent.out, ({ name, qos }) => (seen.crash ? `${name} ${qos}` : name));
+  for (const messages of orders.values()) {
+    const got = [...new Set(delivered)].filter((payload) => messages.includes(sent.out[payload])).map(Number);
+    const overtakers = got.filter((payload, at) => payload > got[at + 1]);
+    // The other broker may recover just before a message that tests whether it still closes on its name, or just before
+    // one of QoS 2 is sent again because it may have arrived.
+    const mayBeInDoubt = plan.qos.includes(2) && plan.refusal?.startsWith('den');
+    const mayTest = messages[0].name === 'out/a' && (plan.refusal === 'closes on a name' || mayBeInDoubt);
+    expect.soft(overtakers.slice(mayTest ? 1 : 0), `${about} ${got}`).toEqual([]);
+  }
+}
+
+async function openSite(clock, random, version) {
+  const [world, meta] = [new World(), new MemoryMeta()];
+  const topics = ['out', 'in'].map((direction) => ({
+    ...bridgeTo('', direction, [`${direction}/#`]).topics[0],
+    qos: 2,
+  }));
+  const protocolVersion = version === 5 ? 'mqttv50' : 'mqttv311';
+  const bridges = [{ ...bridgeTo('127.0.0.1:1', 'out'), topics, protocolVersion, maxRestartDelayMs: 1000 }];
+  const mappings = [
+    { match: 'in/#', topic: 'in' },
+    { match: 'out/#', topic: 'out', shards: 2 },
+  ];
+  let [host, storage, broker] = [];
+  const run = async (promise) => {
+    let isDone = false;
+    void promise.finally(() => (isDone = true)).catch(() => {});
+    for (let turn = 0; !isDone; turn++) await clock.advance(turn < 10 ? 0 : turn < 100 ? 1 : 100);
+    return promise;
+  };
+  const start = async () => {
+    host = await run(world.host({ nodeId: 1, clock, random, storageClock: clock }));
+    storage = host.node.storage;
+    ({ broker } = await run(startOn(storage, { bridges, mappings }, { meta, clock, random, outsideTest: true })));
+  };
+  const close = async () => {
+    await run(broker.close().catch(() => {}));
+    await run(host.close());
+  };
+  await start();
+  return {
+    close,
+    info: () => broker.clients.bridges()[0] ?? {},
+    async restart(isCrash) {
+      if (isCrash) {
+        host.steps.crashed = true;
+        peer.cut();
+      }
+      await close();
+      await start();
+    },
+    async publish({ name, payload, qos }) {
+      const router = new TopicRouter(storage, new TopicMapping(mappings, 'mqtt'));
+      const route = await run(Promise.resolve(router.route(name)));
+      const message = {
+        topic: name,
+        payload: Buffer.from(payload),
+        qos,
+        retain: false,
+        properties: {},
+        timestamp: clock.wall(),
+      };
+      const record = toRecord(message, route.destination);
+      await run(router.shard(route, record).append([encodeBatch([record])]));
+    },
+    async values(name) {
+      if (storage.topic(name) === undefined) return [];
+      const shard = storage.shard(storage.topic(name), 0);
+      const offsets = Array.from({ length: (await run(shard.offsets())).lastStable }, (_, at) => at);
+      const found = await run(Array.fromAsync(recordsAt(shard, offsets, { clock, gone() {} })));
+      return found.flat().map(({ value }) => `${Buffer.from(value)}`);
+    },
+    /** Gives up after ten minutes. */
+    async until(isMet) {
+      for (let second = 0; second < 600; second++) {
+        await clock.advance(second === 0 ? 100 : 1000);
+        if (await isMet(second)) return true;
+      }
+      return false;
+    },
+  };
+}
