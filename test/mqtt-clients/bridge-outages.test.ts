@@ -14,20 +14,18 @@ const [ROUNDS, PER_NAME] = [16, 10];
 const NAMES = ['out/a', 'out/b'];
 const OUTAGES = ['cut', 'cut', 'cut', 'cut', 'cut', 'hub restart', 'edge restart', 'hub forgets the session'];
 
-test.concurrent.each([
-  ['mqttv50', 1],
-  ['mqttv50', 2],
-  ['mqttv311', 1],
-  ['mqttv311', 2],
-])(
-  'with %s and QoS %i, we lose, repeat and reorder no more than mosquitto',
+test.each([1, 2])(
+  'with QoS %i, we lose, repeat and reorder no more than mosquitto',
   { timeout: 280_000 },
-  async (version, qos) => {
-    const [ours, theirs] = await Promise.all([ourEdge, mosquittoEdge].map((openEdge) => play(openEdge, version, qos)));
-    console.log(`${version}, QoS ${qos}: ours ${JSON.stringify(ours)}, mosquitto's ${JSON.stringify(theirs)}`);
+  async (qos) => {
+    const withBothVersions = async (openEdge) => {
+      const [five, three] = await Promise.all(['mqttv50', 'mqttv311'].map((version) => play(openEdge, version, qos)));
+      return Object.fromEntries(Object.keys(five).map((fault) => [fault, five[fault] + three[fault]]));
+    };
+    const [ours, theirs] = await Promise.all([ourEdge, mosquittoEdge].map(withBothVersions));
+    console.log(`QoS ${qos}: ours ${JSON.stringify(ours)}, mosquitto's ${JSON.stringify(theirs)}`);
     expect(ours).toMatchObject({ lost: 0, reordered: 0, ...(qos === 2 && { repeated: 0 }) });
-    // both repeat the QoS 1 messages whose acknowledgements were cut, and timing decides how many those are
-    expect(ours.repeated).toBeLessThanOrEqual(theirs.repeated + ROUNDS * NAMES.length * PER_NAME);
+    expect(ours.repeated).toBeLessThanOrEqual(theirs.repeated);
   },
 );
 
@@ -48,9 +46,11 @@ async function play(openEdge, version, qos) {
       await here.close();
     };
     // what never arrives is counted as lost
+    let timeoutMs = 20_000;
     const arrives = async (payload) => {
       const isMissing = () => NAMES.some((name) => !there.got.includes(`${name} ${payload}`));
-      for (const end = performance.now() + 20_000; isMissing() && performance.now() < end; ) await sleep(50);
+      for (const end = performance.now() + timeoutMs; isMissing() && performance.now() < end; ) await sleep(50);
+      timeoutMs = isMissing() ? 3000 : 20_000;
     };
     await eventually(() => publish('first').then(() => there.got.length > 0));
     for (let round = 0; round < ROUNDS; round++) {
@@ -58,9 +58,9 @@ async function play(openEdge, version, qos) {
       // each of the next connections breaks after some bytes, in either direction
       link.cutAfter(numbered(3).map(() => 40 + Math.floor(random.next() * 600)));
       await publish(numbered(PER_NAME, round * PER_NAME));
-      await sleep(random.next() * 1500);
-      if (outage === 'cut') continue;
       if (outage === 'edge restart') await edge.restart();
+      await arrives((round + 1) * PER_NAME - 1);
+      if (outage === 'cut') continue;
       link.cutAfter([]);
       // the watcher's own session is not part of the comparison, so it must be idle when the hub stops
       await publish(`mark${round}`);

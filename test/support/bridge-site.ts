@@ -117,8 +117,10 @@ export class Link {
       ] as const) {
         this.#sockets.add(one);
         one.on('error', () => {}).on('close', () => this.#sockets.delete(one) && other.end());
-        one.setNoDelay().pipe(other);
-        one.on('data', (chunk: Buffer) => this.#count(chunk.length));
+        one
+          .setNoDelay()
+          .on('data', (chunk: Buffer) => this.#pass(chunk, other))
+          .on('end', () => other.end());
       }
     });
   }
@@ -136,15 +138,17 @@ export class Link {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** Replaces the earlier plan. A connection breaks after the chunk that reaches its number of bytes. */
+  /** Replaces the earlier plan. The bytes of both directions count. */
   cutAfter(budgets: readonly number[]): void {
     this.#budgets = [...budgets];
   }
 
-  #count(bytes: number): void {
-    const left = (this.#budgets.shift() ?? Infinity) - bytes;
-    if (left <= 0) for (const socket of this.#sockets) socket.destroy();
-    else if (left < Infinity) this.#budgets.unshift(left);
+  #pass(chunk: Buffer, to: Socket): void {
+    if (!to.writable) return;
+    const budget = this.#budgets.shift() ?? Infinity;
+    to.write(chunk.subarray(0, budget));
+    if (budget <= chunk.length) for (const socket of this.#sockets) socket.destroySoon();
+    else if (budget < Infinity) this.#budgets.unshift(budget - chunk.length);
   }
 
   restore(): void {
@@ -153,7 +157,7 @@ export class Link {
 
   /** The current connections stay open and carry nothing. New ones work. */
   silence(): void {
-    for (const socket of this.#sockets) socket.unpipe().pause();
+    for (const socket of this.#sockets) socket.pause();
   }
 
   async close(): Promise<void> {
