@@ -123,10 +123,10 @@ export {
   FOLLOWS_ANNOTATION,
   isWorkQueueTopic,
   repairFlags,
+  returnsToQueue,
   SHARED_TOPIC,
   SUSPENSION_ANNOTATION,
   TEMPORARY_ANNOTATION,
-  wasKeptForRetained,
   withSharing,
 } from './topics/queue-topics.ts';
 export { waitForTopic } from './topics/wait-for-topic.ts';

@@ -273,3 +273,64 @@ test("status warns while an older node would deliver only a stream's first shard
     await expect.poll(() => run(node, 'status')).toMatch(/STREAM_SHARDS_MISSED.*sensors/);
   });
 });
+
+test('compaction removes no AMQP message that has no key, and consumers see none', () =>
+  withNodes(undefined, async ({ start }) => {
+    const rule = {
+      match: 's',
+      cleanup: 'compact,delete',
+      retention: { ms: '30d' },
+      segment: { ms: 1000 },
+      minDirtyRatio: 0,
+    };
+    const node = await start(1, ...sets, `topics=[${JSON.stringify(rule)}]`);
+    const channel = await channelOn(node);
+    await channel.assertQueue('s', stream());
+    for (const text of 'ab') await send(channel, '', 's', text);
+    await send(channel, '', 's', 'old', { headers: { 'robust.key': 'k' } });
+    const read = async () => {
+      await send(channel, '', 's', 'new', { headers: { 'robust.key': 'k' } });
+      const got = [];
+      const take = ({ content, properties }) => got.push(`${content} ${properties.headers['robust.key']}`);
+      const reader = await channelOn(node);
+      await reader.prefetch(10);
+      await reader.consume('s', (message) => message && take(message), { arguments: { 'x-stream-offset': 'first' } });
+      await expect.poll(() => got).toContain('new k');
+      await reader.hangUp();
+      return [...new Set(got)];
+    };
+    await expect.poll(read, { interval: 300 }).toEqual(['a undefined', 'b undefined', 'new k']);
+  }));
+
+test("under a rule without a retention, a stream's limits also apply from a policy and after it is declared again", () =>
+  withNode({ sets: [...sets, 'access.anonymous=admin', 'topics=[{ match: "ev*", shards: 2 }]'] }, async (node) => {
+    const channel = await channelOn(node);
+    const retentionMs = () => node.storage.topic('events').settings.retention.ms;
+    await channel.assertQueue('events', stream());
+    await http(node, 'PUT policies/%2F/age', { pattern: 'events', definition: { 'max-age': '1h' } });
+    await expect.poll(retentionMs).toBe(3_600_000);
+    await http(node, 'DELETE policies/%2F/age');
+    await send(channel, '', 'events', 'record');
+    await channel.deleteQueue('events');
+    await http(node, 'PUT v1/users/app', { role: 'write', password: PASSWORD });
+    await expect((await channelOn(node, { user: 'app' })).assertQueue('events', { maxPriority: 20 })).rejects.toThrow(
+      'alter-configs',
+    );
+    await channel.assertQueue('events', stream({ 'x-max-age': '2h' }));
+    expect(retentionMs()).toBe(7_200_000);
+  }));
+
+test("a Kafka client that sets only the retention shares a work queue's topic, even with the value that it had", () =>
+  withNode({ sets }, async (node) => {
+    const [channel, admin] = [await channelOn(node), kafkaOn({ node }).admin()];
+    const others = { only: [], repeated: [{ name: 'segment.ms', value: '3600000' }] };
+    for (const [name, more] of Object.entries(others)) {
+      await channel.assertQueue(name);
+      const configEntries = ['retention.ms', 'retention.bytes'].map((setting) => ({ name: setting, value: '-1' }));
+      await admin.alterConfigs({ resources: [{ type: 2, name, configEntries: [...configEntries, ...more] }] });
+      await work(channel, name);
+    }
+    await admin.disconnect();
+    await afterTrimming({ node });
+    await expect.poll(() => Promise.all(Object.keys(others).map((name) => stored(node, name)))).toEqual([1, 0]);
+  }));

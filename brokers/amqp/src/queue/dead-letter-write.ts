@@ -99,7 +99,8 @@ function neverFits({ message, targets }: DeadLetter): boolean {
 }
 
 /** @throws the error with which one of the targets rejects the dead letter */
-function* recordsOf({ storage, clock }: QueueServices, { message, targets }: DeadLetter): Steps<Forwarded['letters']> {
+function* recordsOf(shared: QueueServices, { message, targets }: DeadLetter): Steps<Forwarded['letters']> {
+  const { storage, clock } = shared;
   const letters: Forwarded['letters'][number][] = [];
   for (const { identity, delayed } of targets) {
     if (delayed !== undefined) {
@@ -114,7 +115,7 @@ function* recordsOf({ storage, clock }: QueueServices, { message, targets }: Dea
     const topic = storage.topic(topicOfQueue(identity));
     if (topic === undefined) throw new StorageError('TOPIC_UNKNOWN', `the queue ${identity.name} has no topic`);
     const shard = shardFor(storage, topic, { identity, rules: rulesOf(identity) }, message);
-    const letter = { shard, record: withKeyFor(shard.topic, toRecord(message, identity.name, clock.wall())) };
+    const letter = { shard, record: withKeyFor(shared, shard.topic, toRecord(message, identity.name, clock.wall())) };
     const invalid = validateRecord(letter);
     if (invalid !== undefined) throw invalid;
     letters.push(letter);

@@ -151,7 +151,11 @@ export class QueueHandle implements StoredQueue {
 
   recordOf(message: Message): { readonly shard: number; readonly record: RecordToWrite } {
     const { storage, clock } = this.#shared;
-    const record = withKeyFor(storage.topic(this.topicName), toRecord(message, this.#spec.identity.name, clock.wall()));
+    const record = withKeyFor(
+      this.#shared,
+      storage.topic(this.topicName),
+      toRecord(message, this.#spec.identity.name, clock.wall()),
+    );
     return { shard: Math.min(message.properties.priority ?? 0, this.#spec.rules.maxPriority), record };
   }
 

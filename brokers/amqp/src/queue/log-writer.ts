@@ -62,7 +62,7 @@ export class LogWriter {
   #write(topic: Topic, pending: Pending): Promise<void> | undefined {
     const { storage, publisher, clock } = this.#shared;
     const shard = shardFor(storage, topic, this.#spec, pending.message);
-    const record = withKeyFor(topic, this.#recordOf(pending.message, clock.wall()));
+    const record = withKeyFor(this.#shared, topic, this.#recordOf(pending.message, clock.wall()));
     const bytes = sizeOf(record);
     const backpressure = publisher.reserve(shard, bytes);
     if (backpressure !== undefined) return backpressure;

@@ -79,7 +79,8 @@ export function retentionOf({ type, maxAgeMs, maxBytes }: QueueRules): TopicSett
 /** Whether a new queue would keep records that an existing topic removes, or refuse records that it accepts. */
 export async function wouldRestrict(storage: StorageAdapter, topic: Topic, rules: QueueRules): Promise<boolean> {
   const creator = topic.annotations?.[CREATED_FOR_ANNOTATION];
-  const isShared = creator === SHARED_TOPIC && !topic.name.startsWith('amqp-');
+  const isKept = creator === DELETED_QUEUE && configurationOf(storage, topic.name, topic.annotations).isShared;
+  const isShared = (creator === SHARED_TOPIC || isKept) && !topic.name.startsWith('amqp-');
   // the topic was created for this queue, by a dead letter or by another client that is declaring it
   if ((creator !== undefined && !isShared) || holdsEarlyDeadLetters(topic)) return false;
   const mayHold = isShared || (followsTopic(storage, topic, rules) && !hasLimits(rules));

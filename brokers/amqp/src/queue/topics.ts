@@ -11,9 +11,9 @@ import {
   intakeRefusal,
   LEAVES_QUEUE_ANNOTATION,
   MAX_SEPARATE_NAME_LENGTH,
+  returnsToQueue,
   SHARED_TOPIC,
   TEMPORARY_ANNOTATION,
-  wasKeptForRetained,
 } from '@robustmq/broker-common/internal';
 import {
   isStorageError,
@@ -34,6 +34,7 @@ import {
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { QueueIdentity } from '../model/stored-queue.ts';
+import { generatedKey } from '../record/record.ts';
 import { bytesOf } from '../v091/codec/text.ts';
 import type { QueueServices } from './backing.ts';
 import { NEVER, rulesOf } from './rules.ts';
@@ -84,10 +85,10 @@ export function shardFor(storage: StorageAdapter, topic: Topic, { rules }: Queue
   return storage.shard(topic, Math.min(message.properties.priority ?? 0, rules.maxPriority, topic.shards - 1));
 }
 
-/** A compacted topic refuses records without a key, which most AMQP messages lack. They all get the empty one. */
-export function withKeyFor(topic: Topic | undefined, record: RecordToWrite): RecordToWrite {
+/** A compacted topic refuses records without a key, which most AMQP messages lack. Each gets one of its own. */
+export function withKeyFor({ random }: QueueServices, topic: Topic | undefined, record: RecordToWrite): RecordToWrite {
   const needsKey = record.key === null && topic !== undefined && topic.settings.cleanup !== 'delete';
-  return needsKey ? { ...record, key: new Uint8Array(0) } : record;
+  return needsKey ? { ...record, key: generatedKey(random.uuid()) } : record;
 }
 
 /**
@@ -114,10 +115,10 @@ export async function createTopic(shared: QueueServices, spec: QueueSpec): Promi
   // the claim replaces the restored hold, so the starts must be stored first
   if (rules.type !== 'stream' && restoredStarts(topic) !== undefined) await initProgress(shared, spec, topic);
   await claim(storage, topic, spec, true);
-  if (rules.type === 'stream') return;
-  await initProgress(shared, spec, topic);
-  if (wasKeptForRetained(storage, topic))
-    await storage.alterTopic(name, { annotations: { [CREATED_FOR_ANNOTATION]: identity.id } });
+  if (rules.type !== 'stream') await initProgress(shared, spec, topic);
+  if (!returnsToQueue(storage, topic, rules.type === 'stream')) return;
+  const { retention = {} } = overridesOf(shared, name, spec);
+  await storage.alterTopic(name, { retention, annotations: { [CREATED_FOR_ANNOTATION]: identity.id } });
 }
 
 /**
@@ -206,7 +207,7 @@ function overridesOf({ storage, keepAcknowledgedMs }: QueueServices, name: strin
     ...(rules.segmentBytes < NEVER && { segment: { bytes: Math.max(rules.segmentBytes, MIN_SEGMENT_BYTES) } }),
   };
   if (isMapped) return given;
-  const isOwn = (isTemporary(spec) && /[*?]/.test(rule?.match ?? '')) || (hasLimits(rules) && !hasRetention);
+  const isOwn = (isTemporary(spec) && /[*?]/.test(rule?.match ?? '')) || (rules.type === 'stream' && !hasRetention);
   // the annotation lets those who may declare the queue use its topic
   if (isShared && !isOwn) return { ...given, annotations: { ...annotations, [CREATED_FOR_ANNOTATION]: SHARED_TOPIC } };
   // the queue's hold and its trimming work with any retention, so a rule keeps its own
@@ -216,6 +217,8 @@ function overridesOf({ storage, keepAcknowledgedMs }: QueueServices, name: strin
     ...given,
     ...(setsRetention && { retention: retentionOf(rules), messageTtlMs: -1 }),
     ...((rule === undefined || (cleanup !== 'delete' && !isShared)) && { cleanup: 'delete' }),
+    // compaction alone would ignore a stream's limits
+    ...(isShared && cleanup === 'compact' && hasLimits(rules) && { cleanup: 'compact,delete' }),
     annotations: {
       ...annotations,
       ...(isTemporary(spec) && { [TEMPORARY_ANNOTATION]: 'true' }),

@@ -19,6 +19,8 @@ const TIMESTAMP = `${AMQP_PREFIX}timestamp`;
 const FIELD_HEADER = `${AMQP_PREFIX}field`;
 /** The AMQP header that maps to the record's key. */
 const KEY_HEADER = 'robust.key';
+/** Begins a key that the broker has added. With its U+0000 it is no MQTT name. */
+const GENERATED_KEY = '\0amqp:';
 /** Maximum length of a field name. */
 const MAX_NAME_BYTES = 255;
 
@@ -49,6 +51,10 @@ const OCTET_PROPERTY_BY_HEADER = new Map<string, (typeof OCTET_PROPERTIES)[numbe
 );
 const DECIMALS = Array.from({ length: 256 }, (_, octet) => Buffer.from(String(octet)));
 const NO_BYTES = Buffer.alloc(0);
+
+export function generatedKey(id: string): Uint8Array {
+  return bytesOf(GENERATED_KEY + id);
+}
 
 /** Converts a message to a record. The routing key header is omitted if it equals `queue`. */
 export function toRecord(message: Message, queue: string, timestamp: number): RecordToWrite {
@@ -137,7 +143,7 @@ export function toMessage(record: RecordToWrite, queue: string, omitted?: OnOmit
     fields.set(key, value === null ? { type: 'V', value } : { type: 'S', value });
   }
   if (omitsHeaders || budget.valuesLeft < 0) omitted?.('headers');
-  if (record.key !== null)
+  if (record.key !== null && !isGenerated(record.key))
     fields = (fields ?? new Map<string, FieldValue>()).set(KEY_HEADER, { type: 'S', value: record.key });
   if (fields !== undefined) properties.headers = fields;
   if (bccKeys !== undefined) message.bccKeys = bccKeys;
@@ -193,4 +199,8 @@ function tableIn(bytes: Uint8Array, budget: { valuesLeft: number }): ReadonlyMap
   } catch {
     return undefined;
   }
+}
+
+function isGenerated(key: Uint8Array): boolean {
+  return key[0] === 0 && Buffer.from(key.subarray(0, GENERATED_KEY.length)).toString() === GENERATED_KEY;
 }

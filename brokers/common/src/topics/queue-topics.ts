@@ -22,10 +22,12 @@ export function endsWithQueue(storage: StorageAdapter, topic: Topic): boolean {
   return topic.annotations?.[RETAINED_ANNOTATION] === undefined && !shouldBeShared(storage, topic);
 }
 
-/** Whether an earlier queue's topic was kept only for its retained messages, so that the next queue owns it again. */
-export function wasKeptForRetained(storage: StorageAdapter, topic: Topic): boolean {
-  const { [CREATED_FOR_ANNOTATION]: owner, [RETAINED_ANNOTATION]: retained } = topic.annotations ?? {};
-  return owner === DELETED_QUEUE && retained !== undefined && !shouldBeShared(storage, topic);
+/** Whether an earlier queue's topic was kept only from deletion, so that the next queue or stream owns it again. */
+export function returnsToQueue(storage: StorageAdapter, topic: Topic, isStream: boolean): boolean {
+  const { name, annotations = {}, origins } = topic;
+  if (annotations[CREATED_FOR_ANNOTATION] !== DELETED_QUEUE || origins['retention.ms'] === 'topic') return false;
+  if (!shouldBeShared(storage, topic)) return RETAINED_ANNOTATION in annotations;
+  return isStream && !configurationOf(storage, name, annotations).hasRetention;
 }
 
 /** Whether the topic is a classic or quorum queue's own, and so loses each record soon after its acknowledgement. */
@@ -60,7 +62,7 @@ export function repairFlags(storage: StorageAdapter, topic: Topic): string[] {
     origins[`retention.${limit}`] === 'topic' && settings.retention[limit] < 0;
   const isSuspended = SUSPENSION_ANNOTATION in annotations && hasNoLimit('ms');
   const resets = Object.entries({
-    'retention.ms': isOfQueue || isSuspended,
+    'retention.ms': (isOfQueue && (holdOn(topic) !== undefined || origins['retention.ms'] === 'topic')) || isSuspended,
     'retention.bytes': (isOfQueue && origins['retention.bytes'] === 'topic') || (isSuspended && hasNoLimit('bytes')),
     cleanup: isOfQueue && origins.cleanup === 'topic' && settings.cleanup === 'delete',
     messageTtlMs: isOfQueue && origins.messageTtlMs === 'topic' && settings.messageTtlMs === -1,

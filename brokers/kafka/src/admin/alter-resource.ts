@@ -80,7 +80,9 @@ async function alter(
     if (refused !== undefined) return refused;
     // tools repeat the values that they have read when they change another setting
     const { ms, bytes } = topic.settings.retention;
-    const isRepeated = isDeepStrictEqual({ ms, bytes, ...overrides.retention }, { ms, bytes });
+    const isRepeated =
+      configs.some(({ name }) => !name.startsWith('retention.')) &&
+      isDeepStrictEqual({ ms, bytes, ...overrides.retention }, { ms, bytes });
     await storage.alterTopic(topic.name, isRepeated ? overrides : withSharing(storage, topic.name, overrides), {
       validateOnly,
     });

@@ -17,7 +17,7 @@ export function warnOfStartOrder(context: AdminContext, parts: NodeParts): void 
     join: (commands) => commands.join('; '),
     search: async () =>
       (await findTopics(context, (topic) => repairFlags(context.storage(), topic).length > 0)).map((topic) =>
-        ['robust-server topic alter', topic.name, ...repairFlags(context.storage(), topic)].join(' '),
+        commandFor(topic.name, repairFlags(context.storage(), topic).join(' ')),
       ),
   });
   if (!parts.config.brokers.some((broker) => isAmqp(broker) && broker.config.keepAcknowledgedMs === -1))
@@ -59,6 +59,10 @@ async function withOtherReaders(context: AdminContext): Promise<string[]> {
   for (const name of (await names?.subscribed?.(unread)) ?? [])
     if (names?.mayHold({ name, internal: false }, name)) add(storage.topic(name));
   return found;
+}
+
+function commandFor(name: string, flags: string): string {
+  return `robust-server topic alter ${name.startsWith('-') ? `${flags} -- ${name}` : `${name} ${flags}`}`;
 }
 
 function workQueueTopics(context: AdminContext): Promise<Topic[]> {
