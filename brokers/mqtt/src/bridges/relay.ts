@@ -1,3 +1,4 @@
+import { crc32 } from 'node:zlib';
 import type { Timer } from '@robustmq/core';
 import type { Connack } from '../codec/packet/connack.ts';
 import type { Version } from '../codec/packet/connect.ts';
@@ -9,7 +10,7 @@ import { type MessagePacket, PINGREQ, reasonText } from './client-codec.ts';
 import type { DropReason } from './counters.ts';
 import type { Refused } from './dead-letters.ts';
 import { HeldIntake } from './held/intake.ts';
-import type { HoldOptions } from './held/options.ts';
+import { type HoldOptions, NOT_AUTHORIZED } from './held/options.ts';
 import { HeldRetries } from './held/retries.ts';
 import { IncomingQueue } from './incoming-queue.ts';
 import type { LocalClient } from './local-client.ts';
@@ -34,6 +35,8 @@ export interface RelayOptions extends Omit<HoldOptions, 'signal' | 'local' | 're
   readonly rules: { readonly in: TopicRules; readonly out: TopicRules };
   readonly marks: LoopMarks | undefined;
   readonly outgoing: Outgoing;
+  /** Of the latest incoming QoS 2 message with each packet id. */
+  readonly checksums: Map<number, number>;
 }
 
 interface Ends {
@@ -107,10 +110,7 @@ export class Relay {
     });
     // A new session at the other broker never releases the packet ids of its predecessor. It uses them again, and those
     // messages would be taken for duplicates.
-    for (const packetId of connack.sessionPresent ? [] : local.session.received) {
-      this.#released.add(packetId);
-      local.receive({ type: 'pubrel', packetId, reason: REASON.success });
-    }
+    for (const packetId of connack.sessionPresent ? [] : local.session.received) this.#release(packetId);
     local.forwardTo({
       packet: (packet) => this.#fromLocal(packet),
       refused: (message, why) => {
@@ -191,8 +191,23 @@ export class Relay {
     this.#queue.discard(packet, letter && deadLetters.keep({ direction: 'in', message, ...letter }, this.#local));
   }
 
+  #release(packetId: number): void {
+    this.#released.add(packetId);
+    this.#local.receive({ type: 'pubrel', packetId, reason: REASON.success });
+  }
+
+  /** The CONNACK that announced a new session may have been lost, so only the message shows that its id is reused. */
+  #releaseIfReused({ packetId, topic, payload, dup }: Publish): void {
+    const { checksums } = this.#options;
+    const checksum = crc32(payload, crc32(topic));
+    const isNew = !dup || (checksums.get(packetId) ?? checksum) !== checksum;
+    if (isNew && this.#local.session.received.has(packetId)) this.#release(packetId);
+    checksums.set(packetId, checksum);
+  }
+
   #incoming(packet: Publish): void {
     const { rules, marks, counters, held } = this.#options;
+    if (packet.qos === 2) this.#releaseIfReused(packet);
     if (packet.qos > 0) this.arrivals++;
     const topic = rules.in.rename(packet.topic);
     if (topic === undefined) {
@@ -329,8 +344,9 @@ export class Relay {
     const { state, refusal } = message;
     const isSettled = state !== 'holding';
     // the name of one that was put back for ending connections is in doubt, since the other broker may fail on all
-    const ofClosing = isSettled ? 'refused' : 'unknown';
-    const answer = refusal?.answer === 'closed' ? ofClosing : isSettled ? 'accepted' : refusal && 'refused';
+    const isTooLarge = this.outgoing.refusals.isTooLarge(message.packet);
+    const ofClosing = !isSettled ? 'unknown' : isTooLarge ? 'accepted' : CLOSES;
+    const answer = refusal?.answer === 'closed' ? ofClosing : isSettled ? 'accepted' : refusal && NOT_AUTHORIZED;
     if (message.isHeld) this.#retries.end(packetId, { isSettled, answer }, free);
     else free();
   }

@@ -21,6 +21,7 @@ import { type Filters, TopicRules } from './topic-rules.ts';
 /** How long a message that is not authorized is held without `dropRefusedAfterMs`. */
 const HOLD_MS = 86_400_000;
 const FIRST_RESTART_DELAY_MS = 1000;
+const URGENT_RESTART_MS = 50;
 /** A connection that lasted this long was healthy, and the delay between attempts starts again. */
 const STABLE_MS = 30_000;
 const MEASURE_INTERVAL_MS = 1000;
@@ -55,6 +56,7 @@ export class RunningBridge {
   readonly #options: RunningBridgeOptions;
   readonly #rules: { readonly in: TopicRules; readonly out: TopicRules };
   readonly #outgoing: Outgoing;
+  readonly #checksums = new Map<number, number>();
   readonly #deadLetters: BridgeDeadLetters;
   readonly #held: HeldLog;
   readonly #backlog: Backlog;
@@ -76,14 +78,9 @@ export class RunningBridge {
     this.retention = new BridgeRetention(ctx, settings);
     this.#outgoing = new Outgoing(settings.dropRefusedAfterMs);
     const report = (problem: string): void => this.#reportAboutMessage(problem);
-    this.#deadLetters = new BridgeDeadLetters({
-      ctx,
-      name: settings.name,
-      mqttOnly: settings.mqttOnly,
-      counters,
-      report,
-    });
-    this.#held = new HeldLog(ctx, settings.name, this.#deadLetters);
+    const { name, mqttOnly } = settings;
+    this.#deadLetters = new BridgeDeadLetters({ ctx, name, mqttOnly, counters, report });
+    this.#held = new HeldLog(ctx, name, this.#deadLetters);
     this.#logLimit = new LogLimit(ctx.clock);
     this.since = ctx.clock.wall();
     this.started = new Promise((resolve) => (this.#onStarted = resolve));
@@ -111,10 +108,8 @@ export class RunningBridge {
     const { ctx, settings } = this.#options;
     const { signal } = this.#stop;
     const { queues } = this.#held;
-    const backoff = new Backoff(
-      Math.min(FIRST_RESTART_DELAY_MS, settings.maxRestartDelayMs),
-      settings.maxRestartDelayMs,
-    );
+    const { maxRestartDelayMs } = settings;
+    const backoff = new Backoff(Math.min(FIRST_RESTART_DELAY_MS, maxRestartDelayMs), maxRestartDelayMs);
     while (!signal.aborted) {
       const began = ctx.clock.monotonic();
       const { size, pausedUntil } = queues;
@@ -124,13 +119,13 @@ export class RunningBridge {
       const wasStable = this.isConnected && ctx.clock.monotonic() - began > STABLE_MS;
       const { hasProgressed = false, ending = {} } = this.#remote?.relay ?? {};
       if (wasStable || hasProgressed || ending.hasProgressed) backoff.reset();
-      this.#failed(why);
-      if (ending.reconnectsAtOnce) continue;
+      const { topic = '', payload } = ending.suspect ?? {};
+      this.#failed(payload ? `${why}, after a message of ${payload.length} bytes for ${topic.slice(0, 200)}` : why);
       // The other broker works, and permitted names wait. This happens once for each name and each pause of the
       // retries, so it cannot become a busy loop.
       if (ending.isDenial && (queues.size > size || queues.pausedUntil !== pausedUntil)) continue;
       // the jitter keeps many sites from reconnecting to their hub at the same moment
-      await this.#sleep(backoff.next() * (0.75 + ctx.random.next() / 4));
+      await this.#sleep((ending.isUrgent ? URGENT_RESTART_MS : backoff.next()) * (0.75 + ctx.random.next() / 4));
     }
   }
 
@@ -157,6 +152,7 @@ export class RunningBridge {
       rules: this.#rules,
       marks: settings.loopDetection ? marks : undefined,
       outgoing: this.#outgoing,
+      checksums: this.#checksums,
       held: this.#held,
       holdMs: settings.dropRefusedAfterMs ?? HOLD_MS,
       deadLetters: this.#deadLetters,

@@ -11,7 +11,13 @@ import { Outgoing } from '../../src/bridges/outgoing/machine.ts';
  */
 function play(
   names,
-  { answer = (_id, _connection, _now) => 0, breaks = () => false, connections = 300, limitMs = undefined },
+  {
+    answer = (_id, _connection, _now) => 0,
+    breaks = () => false,
+    connections = 3000,
+    limitMs = undefined,
+    bytesOf = (_id) => 1,
+  },
 ) {
   const machine = new Outgoing(limitMs);
   const pending = new Map(names.map((topic, at) => [at + 1, { topic, dup: false }]));
@@ -39,7 +45,7 @@ function play(
     };
     machine.connected(port, new Set(connection === 0 ? [] : pending.keys()));
     for (const [packetId, message] of pending) {
-      const packet = { ...message, packetId, qos: 1, payload: [] };
+      const packet = { ...message, packetId, qos: 1, payload: { length: bytesOf(packetId) } };
       message.dup = true;
       machine.offer(packet, packet, false, now);
     }
@@ -56,7 +62,7 @@ function play(
         machine.answered({ type: 'puback', packetId, reason }, now);
       }
     }
-    if (!machine.closed('peer', now).reconnectsAtOnce) now += 1000;
+    if (!machine.closed('peer', now).isUrgent) now += 1000;
   }
   return result;
 }
@@ -97,7 +103,7 @@ test('a broker that closes on every message gets none blamed, unless dropRefused
 });
 
 test('a message that ends connections is held if its name fills the window', () => {
-  expect(play(Array(200).fill('a'), { answer: () => 'close', connections: 30 })).toMatchObject({
+  expect(play(Array(200).fill('a'), { answer: () => 'close', connections: 60 })).toMatchObject({
     held: expect.arrayContaining([1]),
     dead: [],
   });
@@ -115,4 +121,28 @@ test.each([
   };
   const { dead } = play([...Array(200).fill('a'), ...Array(50).fill(passing)], { answer, connections: 1 });
   expect(dead.length > 0).toBe(isFinal);
+});
+
+test.each([0.3, 0.55])(
+  'a link that carries pings, and breaks at %f of the large messages, costs no message or order',
+  (rate) => {
+    const random = new SeededRandom(seed);
+    for (let round = 0; round < 100; round++) {
+      const answer = () => (random.next() < rate ? 'close' : 0);
+      expect(play(Array(100).fill('a'), { answer, bytesOf: () => 50_000 }).delivered).toEqual(ids(100));
+    }
+  },
+);
+
+test('after the first message that is too large, the further ones are given up without holding their name', () => {
+  const isLarge = (id) => id % 20 < 10;
+  const result = play(Array(100).fill('a'), {
+    answer: (id) => (isLarge(id) ? 'close' : 0),
+    bytesOf: (id) => (isLarge(id) ? 5000 : 10),
+  });
+  expect(result).toMatchObject({
+    dead: ids(100).filter(isLarge),
+    delivered: ids(100).filter((id) => !isLarge(id)),
+    held: [],
+  });
 });

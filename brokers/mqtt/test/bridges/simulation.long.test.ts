@@ -144,10 +144,8 @@ async function simulate(seed) {
   for (const messages of orders.values()) {
     const got = [...new Set(delivered)].filter((payload) => messages.includes(sent.out[payload])).map(Number);
     const overtakers = got.filter((payload, at) => payload > got[at + 1]);
-    // The other broker may recover just before a message that tests whether it still closes on its name, or just before
-    // one of QoS 2 is sent again because it may have arrived.
-    const mayBeInDoubt = plan.qos.includes(2) && plan.refusal?.startsWith('den');
-    const mayTest = messages[0].name === 'out/a' && (plan.refusal === 'closes on a name' || mayBeInDoubt);
+    // a name may be accepted again just before a message that tests that, or between two that are in flight
+    const mayTest = messages[0].name === 'out/a' && plan.refusal in answers;
     expect.soft(overtakers.slice(mayTest ? 1 : 0), `${about} ${got}`).toEqual([]);
   }
 }

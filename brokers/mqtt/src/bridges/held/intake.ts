@@ -30,13 +30,7 @@ export class HeldIntake {
     for (let isEmpty = false; !isEmpty && !signal.aborted; ) {
       const entries = this.#unwritten.map((packet) => {
         const message = toMessage(packet, packet.topic, trustedTime(clock));
-        return {
-          direction: 'out',
-          message,
-          why: NOT_AUTHORIZED,
-          place: local.placeOf(packet.packetId),
-          packet,
-        } as const;
+        return { direction: 'out', message, why: NOT_AUTHORIZED, place: local.placeOf(packet.packetId) } as const;
       });
       const tooLarge = await held.hold(entries).catch(async (error: unknown) => {
         report(`a refused message cannot be stored: ${errorMessage(error)}`);
@@ -46,11 +40,8 @@ export class HeldIntake {
       });
       const packets = this.#unwritten.splice(0, tooLarge === undefined ? Infinity : entries.length);
       isEmpty = this.#unwritten.length === 0;
-      for (const [at, packet] of packets.entries())
-        this.#done(
-          packet,
-          tooLarge === undefined ? 'failed' : tooLarge.some((one) => one === entries[at]) ? 'too_large' : 'stored',
-        );
+      const outcomes = tooLarge && entries.map((entry) => (tooLarge.includes(entry) ? 'too_large' : 'stored'));
+      for (const [at, packet] of packets.entries()) this.#done(packet, outcomes?.[at] ?? 'failed');
     }
   }
 }

@@ -22,6 +22,7 @@ export interface HeldQueue {
 interface Refusal {
   /** Wall time. */
   readonly at: number;
+  readonly why: string;
   readonly delayMs: number;
   /** Monotonic time. */
   readonly retryAt: number;

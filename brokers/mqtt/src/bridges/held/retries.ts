@@ -4,7 +4,7 @@ import { Condition, errorMessage } from '@robustmq/core/internal';
 import type { Publish } from '../../codec/packet/publish.ts';
 import { toPublish } from '../../session/message-packets.ts';
 import { shardAt } from '../../session/persistent-session.ts';
-import { type HoldOptions, NOT_AUTHORIZED } from './options.ts';
+import type { HoldOptions } from './options.ts';
 import type { HeldQueue } from './queues.ts';
 import type { HeldMessage } from './records.ts';
 
@@ -25,8 +25,8 @@ export interface RetryEvents {
 interface Outcome {
   /** The message was accepted or given up. Otherwise it stays held. */
   readonly isSettled: boolean;
-  /** What the attempt says about its name, if anything. */
-  readonly answer: 'accepted' | 'refused' | 'unknown' | undefined;
+  /** What the attempt says about its name, if anything: `accepted`, `unknown`, or why it is refused. */
+  readonly answer: string | undefined;
 }
 
 /**
@@ -146,25 +146,25 @@ export class HeldRetries {
     for (let [first] = messages; first !== undefined; [first] = messages) {
       signal.throwIfAborted();
       queue.from = first.offset;
-      const { answer } = queue;
       // only a refusal ends the time, so that an outage of the other broker does not
-      const deadline = typeof answer === 'object' ? answer.at - holdMs : -Infinity;
-      const inTime = messages.findIndex(({ message }) => message.timestamp > deadline);
-      if (inTime !== 0) await Promise.all(messages.splice(0, inTime < 0 ? Infinity : inTime).map(this.#giveUp, this));
+      const refusal = typeof queue.answer === 'object' ? queue.answer : undefined;
+      const inTime = refusal ? messages.findIndex(({ message }) => message.timestamp > refusal.at - holdMs) : 0;
+      const late = messages.splice(0, inTime < 0 ? Infinity : inTime);
+      if (refusal && late.length > 0) await Promise.all(late.map((one) => this.#giveUp(one, refusal.why)));
       else {
-        await this.#send(messages.splice(0, typeof answer === 'object' ? 1 : Infinity));
+        await this.#send(messages.splice(0, refusal ? 1 : Infinity));
         if (queue.answer !== 'accepted') return false;
       }
     }
     return queue.count > 0;
   }
 
-  async #giveUp(one: HeldMessage): Promise<void> {
+  async #giveUp(one: HeldMessage, why: string): Promise<void> {
     const { deadLetters, counters, local } = this.#options;
     const { message } = one;
-    await deadLetters.keep({ direction: 'out', message, why: NOT_AUTHORIZED, place: this.placeOf(one) }, local);
+    await deadLetters.keep({ direction: 'out', message, why, place: this.placeOf(one) }, local);
     if (local.hasEnded) return;
-    counters.drop('out', 'refused', message.topic, NOT_AUTHORIZED);
+    counters.drop('out', 'refused', message.topic, why);
     await this.#store(one);
   }
 
@@ -198,11 +198,8 @@ export class HeldRetries {
     if (queue === undefined || answer === undefined || this.isBlocked(one)) return;
     const delayMs = typeof queue.answer === 'object' ? Math.min(2 * queue.answer.delayMs, maxRetryMs) : retryMs;
     const retryAt = clock.monotonic() + Math.max(delayMs, held.queues.size * RETRY_MS_PER_NAME);
-    queue.answer = {
-      accepted: 'accepted' as const,
-      unknown: undefined,
-      refused: { at: trustedTime(clock), delayMs, retryAt },
-    }[answer];
+    const refusal = answer === 'unknown' ? undefined : { at: trustedTime(clock), why: answer, delayMs, retryAt };
+    queue.answer = answer === 'accepted' ? answer : refusal;
   }
 
   /** Resolves when the settlement is durable, or the connection has ended. */

@@ -11,14 +11,18 @@ import { FAILURE } from '../../session/session.ts';
 import { EMPTY_PUBLISH } from '../client-codec.ts';
 import { MAX_WINDOW } from '../settings.ts';
 import type { OutgoingMessage, Refusal } from './message.ts';
-import { closesConnections, isBlamed, Refusals } from './refusals.ts';
+import { Refusals } from './refusals.ts';
 
 /** The first delay before a message is tried again. */
 export const RETRY_MS = 1000;
 /** A message of QoS 0, or one that was not authorized, may be the cause if the connection ends within this time. */
 const BLAME_MS = 2000;
-/** The longest time for which the link must hold before a message is sent again. */
-const MAX_PROOF_MS = 60_000;
+/** The link must answer these just before a suspect is sent. One that fails by itself breaks at them too. */
+const PINGS = 16;
+/** A link that lasts this long has not broken at a message: the other broker has left that unanswered. */
+const MAX_EXPOSURE_MS = 60_000;
+/** With more suspects than this, the other broker probably fails on everything, and needs no quick reconnects. */
+const MAX_QUICK_SUSPECTS = 4;
 /** A message may test an earlier one only this soon after its strike. Later, the other broker may have recovered. */
 const TEST_WITHIN_MS = 30_000;
 /** How long an accepted message shows that its name is permitted. */
@@ -57,7 +61,9 @@ export interface Ending {
   readonly hasProgressed?: boolean;
   /** The other broker ends the connection for a name that is held. */
   readonly isDenial?: boolean;
-  readonly reconnectsAtOnce?: boolean;
+  /** The message at which it ended. If `isUrgent`, the next connection does not wait the usual delay. */
+  readonly suspect?: Publish;
+  readonly isUrgent?: boolean;
 }
 
 export class Outgoing {
@@ -71,15 +77,17 @@ export class Outgoing {
   /** By name: until when it counts as permitted. */
   readonly #permits = new Map<string, number>();
   #positions = 0;
-  /** While the link shows that it holds, before a message with strikes is sent. */
-  #proof: { readonly message: OutgoingMessage; pings: number; readonly until: number } | undefined;
+  /** While the link shows that it holds, before a suspect is sent. */
+  #proof: { readonly message: OutgoingMessage; pings: number } | undefined;
+  /** After a connection was lost with messages in flight, the window grows from 1. A culprit thus ends up alone. */
+  #slowWindow = Infinity;
   /** This message may overtake one that ends connections, to test whether the other broker accepts any. */
   #test: { readonly message: OutgoingMessage; readonly until: number } | undefined;
   /** Whether it knows every message that the local session has sent. */
   #hasHistory = false;
   #sentQos0At = -Infinity;
-  /** When the latest answer came, if it was "not authorized". */
-  #deniedAt = -Infinity;
+  /** The latest answer, if it was "not authorized". */
+  #denial: { readonly at: number; readonly isRetry: boolean } | undefined;
 
   constructor(dropRefusedAfterMs?: number) {
     this.refusals = new Refusals(dropRefusedAfterMs);
@@ -97,8 +105,7 @@ export class Outgoing {
 
   /** When {@link pump} is due without another event. */
   wakeAt(now: number): number {
-    const times = this.#line.flatMap(({ state, at }) => (state === 'retrying' ? at : []));
-    return Math.min(...[...times, this.#proof?.until ?? Infinity].filter((time) => time > now));
+    return Math.min(...this.#line.flatMap(({ state, at }) => (state === 'retrying' && at > now ? at : [])));
   }
 
   /** Whether the message waits for a retry, or behind one that does. */
@@ -120,7 +127,8 @@ export class Outgoing {
     this.#line = [];
     this.#inFlight.clear();
     this.#proof = undefined;
-    this.#sentQos0At = this.#deniedAt = -Infinity;
+    this.#sentQos0At = -Infinity;
+    this.#denial = undefined;
     // another node or an earlier process may have sent them
     for (const packetId of this.#hasHistory ? [] : packetIds) this.#placeholder(packetId).isInDoubt = true;
     this.#hasHistory = true;
@@ -144,7 +152,7 @@ export class Outgoing {
     else if (packet.qos === 0 && original.qos > 0) {
       this.#end(message);
       this.#enqueue({ ...newMessage(packet), position: message.position });
-    } else if (message.refusal !== undefined && (message.refusal.verdict !== 'retry' || closesConnections(message)))
+    } else if (message.refusal !== undefined && (message.refusal.verdict !== 'retry' || isSuspect(message)))
       this.#follow(message, now);
     else this.#enqueue(message);
   }
@@ -159,31 +167,31 @@ export class Outgoing {
       if (message === undefined)
         return this.#inFlight.size < port.window && this.#line.filter(({ isHeld }) => !isHeld).length < MAX_WINDOW;
       const { packet } = message;
-      // the other broker may have a message that is in doubt, so only its answer can say whether to hold it
-      if (packet.qos > 0 && !mayBeReceived(message) && port.behindHeld(message) !== undefined) {
+      if (packet.qos > 0 && port.behindHeld(message) !== undefined) {
         this.#proof = undefined;
         this.#leaveLine(message, 'holding');
         message.refusal = undefined;
         port.hold(message);
-      } else if (this.#maySend(message, port, now)) this.#send(message, port, now);
+      } else if (this.#maySend(message, port)) this.#send(message, port, now);
       else break;
     }
     return false;
   }
 
   pinged(): void {
-    if (this.#proof !== undefined && --this.#proof.pings > 0) this.#port?.ping();
+    if (this.#proof !== undefined) this.#proof.pings--;
   }
 
   answered({ type, packetId, reason }: Puback | Pubrec, now: number): void {
     const message = this.#messages.get(packetId);
     if (message?.state !== 'sent') return;
     const isDenied = reason === REASON.notAuthorized;
-    this.#deniedAt = isDenied ? now : -Infinity;
+    this.#denial = isDenied ? { at: now, isRetry: message.isHeld } : undefined;
     const isPermitted = !isDenied && this.#port?.behindHeld(message) === undefined;
     lruSet(this.#permits, message.packet.topic, isPermitted ? now + PERMIT_MS : 0, MAX_WINDOW);
     this.#inFlight.delete(message);
-    if (message.strikes > 0) this.refusals.acquit(this.#messages.values());
+    this.#slowWindow++;
+    if (message.strikes > 0) this.refusals.acquit(this.#messages.values(), now);
     if (reason >= FAILURE) this.#refused(message, reason, now);
     else {
       this.refusals.accepted(message.packet);
@@ -217,28 +225,33 @@ export class Outgoing {
     this.#test = undefined;
     for (const message of this.#inFlight) message.isInDoubt = true;
     this.#hasHistory = cause !== 'local';
+    if (sent.length > 0) this.#slowWindow = 1;
     for (const { packet } of this.#line) if (packet.qos === 0) this.#port?.dropped(packet);
-    // mosquitto 2.0.11 closes the connection after it has refused a message
-    if (cause !== 'local' && now - this.#deniedAt < BLAME_MS) return { hasProgressed: true, isDenial: true };
+    // mosquitto 2.0.11 closes the connection after it has refused a message. Retries have their own pauses.
+    if (cause !== 'local' && this.#denial !== undefined && now - this.#denial.at < BLAME_MS)
+      return { hasProgressed: true, isDenial: true, isUrgent: this.#denial.isRetry };
     if (cause !== 'local' && now - this.#sentQos0At < BLAME_MS) this.refusals.closedOnQos0(now);
     const isDenial = cause === 'denied';
-    if (sent.length === 0 && !isDenial) this.refusals.acquit(this.#messages.values());
+    if (sent.length === 0 && !isDenial) this.refusals.acquit(this.#messages.values(), now);
     const [message] = sent;
     if (cause === 'local' || message === undefined || this.#inFlight.size > 1) return { isDenial };
-    // a link that lasted this long has not broken at the message: the other broker has left it unanswered
-    message.exposureMs = now - message.at > MAX_PROOF_MS ? 0 : now - message.at;
-    const [wasClosing, name] = [closesConnections(message), message.packet.topic];
+    message.exposureMs = now - message.at > MAX_EXPOSURE_MS ? 0 : now - message.at;
+    const { packet: suspect, finding: before } = message;
     const verdict = this.refusals.refused(message, isDenial ? REASON.notAuthorized : 'closed', this.#all(), now);
-    if (verdict !== 'retry') return { hasProgressed: true, isDenial: verdict === 'hold' || message.isHeld };
-    if (message === test) return {};
-    if (!closesConnections(message) || isBeingProven(message)) return { hasProgressed: true };
+    const isPaced =
+      verdict === 'hold' || (verdict === 'dead-letter' && message.isHeld && !this.refusals.isTooLarge(suspect));
+    if (verdict !== 'retry') return { hasProgressed: true, isDenial: isPaced, isUrgent: !isPaced, suspect };
+    if (message === test) return { suspect };
     // the next message in order, unless that ends connections too
-    const rank = (other: OutgoingMessage): number => (closesConnections(other) ? other.strikes : 0);
+    const rank = (other: OutgoingMessage): number => (other.finding ? other.strikes : 0);
     const [next] = this.#line
-      .filter(({ packet }) => packet.topic === name && packet.qos > 0)
+      .filter(({ packet }) => packet.topic === suspect.topic && packet.qos > 0)
       .sort((a, b) => rank(a) - rank(b));
-    if (next !== undefined && !message.hasNamePassed) this.#test = { message: next, until: now + TEST_WITHIN_MS };
-    return { hasProgressed: !wasClosing, reconnectsAtOnce: this.#test !== undefined };
+    if (next && message.finding === 'closing' && message.proofs === 0)
+      this.#test = { message: next, until: now + TEST_WITHIN_MS };
+    const hasProgressed = before === undefined || isBeingProven(message);
+    const isQuick = hasProgressed && isSuspect(message) && this.#all().filter(isSuspect).length <= MAX_QUICK_SUSPECTS;
+    return { hasProgressed, isUrgent: isQuick || this.#test !== undefined, suspect };
   }
 
   /** The message with this id, or a substitute if only the id is known. */
@@ -264,7 +277,9 @@ export class Outgoing {
     if (port === undefined || refusal === undefined) return;
     message.state = STATE_AFTER[refusal.verdict];
     // waiting as long as the refusal has lasted doubles the delay each time
-    message.at = now + Math.min(Math.max(RETRY_MS, now - refusal.since), port.maxRetryMs);
+    const delayMs = Math.min(Math.max(RETRY_MS, now - refusal.since), port.maxRetryMs);
+    // a suspect lets the link hold, and other names pass, for as long as it took to break
+    message.at = now + (refusal.answer === 'closed' && !message.finding ? message.exposureMs : delayMs);
     if (refusal.verdict === 'dead-letter') port.deadLetter(message, refusal.answer);
     else if (refusal.verdict === 'hold') port.hold(message);
     else this.#enqueue(message);
@@ -276,19 +291,19 @@ export class Outgoing {
    */
   #queueDue(now: number): void {
     const isUrgent = (one: OutgoingMessage): boolean =>
-      isBeingProven(one) || (!isBlamed(one) && this.refusals.isOvertaken(one));
-    const rank = (one: OutgoingMessage): number => (isUrgent(one) ? 0 : one.strikes);
+      isBeingProven(one) || (one.finding === 'closing' && this.refusals.isOvertaken(one));
+    const rank = (one: OutgoingMessage): number => (isUrgent(one) ? -1 : one.finding ? one.strikes : 0);
     const blocked = new Set<string>();
     let first: OutgoingMessage | undefined;
     for (const message of this.#line) {
       if (message.state !== 'retrying') continue;
       const isDue = message.at <= now || message.refusal === undefined;
-      if (!closesConnections(message)) message.state = isDue ? 'queued' : 'retrying';
+      if (!isSuspect(message)) message.state = isDue ? 'queued' : 'retrying';
       else if (!blocked.has(message.packet.topic) && (isDue || isUrgent(message)))
         first = first !== undefined && rank(first) <= rank(message) ? first : message;
       if (blocksName(message)) blocked.add(message.packet.topic);
     }
-    const isTried = (message: OutgoingMessage): boolean => message.state !== 'retrying' && closesConnections(message);
+    const isTried = (message: OutgoingMessage): boolean => message.state !== 'retrying' && isSuspect(message);
     if (first !== undefined && ![...this.#line, ...this.#inFlight].some(isTried)) first.state = 'queued';
   }
 
@@ -316,9 +331,8 @@ export class Outgoing {
 
   /** While the held messages of a busy name are being sent, it must stop adding to them. */
   #waitsForHeld(message: OutgoingMessage, port: OutgoingPort): boolean {
-    const answer = message.packet.qos === 0 ? undefined : port.behindHeld(message);
-    if (mayBeReceived(message)) return answer === 'accepted' || answer === 'unknown';
-    return answer === 'accepted' && this.#line.filter(({ isHeld }) => !isHeld).length < MAX_WINDOW / 2;
+    if (message.packet.qos === 0 || port.behindHeld(message) !== 'accepted') return false;
+    return this.#line.filter(({ isHeld }) => !isHeld).length < MAX_WINDOW / 2;
   }
 
   /** Otherwise a permission that returns between two messages of a name would let the second overtake the first. */
@@ -328,21 +342,17 @@ export class Outgoing {
   }
 
   /** A message that may have ended a connection goes alone, so that the next end can be attributed. */
-  #maySend(message: OutgoingMessage, port: OutgoingPort, now: number): boolean {
-    const pings = message.packet.qos > 0 ? this.refusals.pingsBefore(message) : 0;
-    const goesAlone = (one: OutgoingMessage): boolean =>
-      one.state !== 'releasing' && (one.isInDoubt || one === this.#test?.message || this.refusals.pingsBefore(one) > 0);
+  #maySend(message: OutgoingMessage, port: OutgoingPort): boolean {
+    const goesAlone = (one: OutgoingMessage): boolean => one.strikes > 0 || one === this.#test?.message;
     const { oldest } = this;
     if (oldest !== undefined) {
-      if (goesAlone(oldest)) return false;
-      return message.packet.qos === 0 || (this.#inFlight.size < port.window && !goesAlone(message));
+      const hasRoom = this.#inFlight.size < Math.min(port.window, this.#slowWindow) && !goesAlone(message);
+      return !goesAlone(oldest) && (message.packet.qos === 0 || hasRoom);
     }
-    if (pings === 0) return true;
-    if (this.#proof === undefined) {
-      this.#proof = { message, pings, until: now + Math.min(pings * message.exposureMs, MAX_PROOF_MS) };
-      port.ping();
-    }
-    return this.#proof.pings <= 0 && now >= this.#proof.until;
+    if (!isSuspect(message)) return true;
+    for (let left = this.#proof === undefined ? PINGS : 0; left > 0; left--) port.ping();
+    this.#proof ??= { message, pings: PINGS };
+    return this.#proof.pings <= 0;
   }
 
   #send(message: OutgoingMessage, port: OutgoingPort, now: number): void {
@@ -361,7 +371,7 @@ export class Outgoing {
     this.#port?.accepted();
     for (const other of packet.retain ? [...this.#line, ...this.#inFlight] : this.#line) {
       if (other.packet.topic !== packet.topic) continue;
-      other.hasNamePassed ||= packet.qos > 0 && other.refusal !== undefined;
+      other.hasNamePassed ||= packet.qos > 0;
       other.isSuperseded ||= packet.retain && other.position < position;
     }
   }
@@ -391,15 +401,16 @@ function newMessage(packet: Publish): OutgoingMessage {
   return { state: 'queued', original: packet, packet, isHeld: false, isInDoubt: false, ...counts };
 }
 
-function mayBeReceived({ packet, isInDoubt }: OutgoingMessage): boolean {
-  return isInDoubt && packet.qos === 2;
+/** Any message can be in flight when a link breaks, so one strike says little. */
+function isSuspect({ strikes }: OutgoingMessage): boolean {
+  return strikes > 1;
 }
 
 /** Later messages overtake one that the other broker has refused, but not one that the link may have failed. */
 function blocksName(message: OutgoingMessage): boolean {
-  return message.state === 'retrying' && closesConnections(message) && !(isBlamed(message) && message.hasNamePassed);
+  return message.state === 'retrying' && isSuspect(message) && message.finding !== 'blamed';
 }
 
-function isBeingProven(message: OutgoingMessage): boolean {
-  return message.proofs > 0 && !isBlamed(message);
+function isBeingProven({ finding, proofs }: OutgoingMessage): boolean {
+  return finding === 'closing' && proofs > 0;
 }

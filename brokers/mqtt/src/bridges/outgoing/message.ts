@@ -33,8 +33,10 @@ export interface OutgoingMessage {
   strikes: number;
   /** How long the latest of them lasted after it was sent. */
   exposureMs: number;
-  /** Its strikes since it was found to end connections and another message has passed. */
+  /** Its strikes since another message has passed. */
   proofs: number;
+  /** `closing`: it has too many strikes for the link to be the cause. `blamed`: others have passed meanwhile. */
+  finding?: 'closing' | 'blamed' | undefined;
   /** Its latest refusal. `since` is the time of the first, and `accepted` counts the messages that passed before. */
   refusal?:
     | { readonly answer: Refusal; readonly verdict: Verdict; readonly since: number; readonly accepted: number }

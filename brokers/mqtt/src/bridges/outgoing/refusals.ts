@@ -5,12 +5,12 @@ import { MAX_WINDOW } from '../settings.ts';
 import type { OutgoingMessage, Refusal, Verdict } from './message.ts';
 
 /**
- * By a message's strikes: the pings that the link must answer just before the message is sent again. A failing link
- * breaks during these too, which clears all strikes. If it loses packets at random, fewer than one message in ten
- * million collects all four.
+ * The strikes after which a message, and not the link, is taken to end connections. It is `known` if a message that is
+ * no larger, or one with its name, was blamed. A link is `doubtful` if it broke twice at a message that then passed.
  */
-const PINGS = [0, 4, 16, 64];
-/** The further strikes that it takes to blame a message, once another has shown that the other broker works. */
+const STRIKES = { usual: 16, known: 2, doubtful: 128 };
+const DOUBT_MS = 600_000;
+/** The strikes that it takes to blame a message, once another has shown that the other broker works. */
 const PROOFS = 3;
 /** This many waiting messages threaten to fill the window. */
 const CROWD = MAX_WINDOW / 2;
@@ -19,28 +19,14 @@ const NAME_TIMEOUT_MS = 60_000;
 const ABOUT_PAYLOAD: readonly Refusal[] = [REASON.payloadFormatInvalid, REASON.packetTooLarge];
 const ABOUT_NAME: readonly Refusal[] = [REASON.topicNameInvalid, REASON.retainNotSupported, REASON.qosNotSupported];
 
-/** A name with a message that ends connections. The other broker has accepted nothing of that name since. */
-interface ClosingName {
-  /** The smallest such payload. The cause may be the size, so smaller ones are not suspected. */
-  readonly bytes: number;
-  /** How many of its messages were given up. */
-  readonly givenUp: number;
-}
-
-/** Whether the message, and not the link, ends connections. The other broker may still do that for every message. */
-export function closesConnections({ strikes }: OutgoingMessage): boolean {
-  return strikes >= PINGS.length;
-}
-
-/** Whether it has continued to end connections while others passed. */
-export function isBlamed({ proofs }: OutgoingMessage): boolean {
-  return proofs >= PROOFS;
-}
-
 /** Decides what becomes of a message that the other broker does not accept. It does no I/O. */
 export class Refusals {
   readonly #limitMs: number | undefined;
-  readonly #names = new Map<string, ClosingName>();
+  /** The number of blamed messages of each name, since the other broker last accepted one of it. */
+  readonly #names = new Map<string, number>();
+  /** The largest payload that was accepted, or that any broker takes, and the smallest larger one that was blamed. */
+  readonly #bytes = { accepted: 255, blamed: Infinity };
+  #doubtsLinkUntil = Number.NEGATIVE_INFINITY;
   #accepted = 0;
   #closedOnQos0At = Number.NEGATIVE_INFINITY;
   #raisesQos0Until = Number.NEGATIVE_INFINITY;
@@ -50,29 +36,24 @@ export class Refusals {
     this.#limitMs = limitMs;
   }
 
-  accepted({ topic }: Publish): void {
+  accepted({ topic, payload }: Publish): void {
     this.#accepted++;
+    this.#bytes.accepted = Math.max(this.#bytes.accepted, payload.length);
+    if (payload.length >= this.#bytes.blamed) this.#bytes.blamed = Infinity;
     if (this.#names.size > 0) this.#names.delete(topic);
   }
 
   /** Records the refusal and its verdict in the message. `all` are the messages in the window. */
   refused(message: OutgoingMessage, answer: Refusal, all: readonly OutgoingMessage[], now: number): Verdict {
-    if (answer === 'closed' && (message.proofs > 0 || (closesConnections(message) && this.isOvertaken(message))))
-      message.proofs++;
-    if (answer === 'closed') message.strikes = this.#strikesOf(message) + 1;
+    if (answer === 'closed') this.#strike(message, now);
     const verdict = this.#decide(message, answer, all, now);
     message.refusal = { answer, verdict, since: message.refusal?.since ?? now, accepted: this.#accepted };
-    message.hasNamePassed = answer === 'closed' && message.hasNamePassed === true;
-    if (answer !== 'closed' || !closesConnections(message)) return verdict;
-    const { topic, payload } = message.packet;
-    const { bytes = Infinity, givenUp = 0 } = this.#names.get(topic) ?? {};
-    const name = { bytes: Math.min(bytes, payload.length), givenUp: givenUp + Number(verdict === 'dead-letter') };
-    setRecent(this.#names, topic, name);
+    message.hasNamePassed = false;
     return verdict;
   }
 
-  pingsBefore(message: OutgoingMessage): number {
-    return PINGS[this.#strikesOf(message)] ?? PINGS[1] ?? 0;
+  isTooLarge({ payload }: Publish): boolean {
+    return payload.length >= this.#bytes.blamed;
   }
 
   /** Whether another message was accepted since this one was last refused. */
@@ -81,12 +62,12 @@ export class Refusals {
   }
 
   /** The link has failed by itself, or the other broker has recovered, so the strikes so far prove nothing. */
-  acquit(all: Iterable<OutgoingMessage>): void {
+  acquit(all: Iterable<OutgoingMessage>, now: number): void {
     for (const message of all) {
       if (message.refusal?.answer !== 'closed' || message.refusal.verdict !== 'retry') continue;
-      Object.assign(message, { strikes: 0, proofs: 0, refusal: undefined, hasNamePassed: false });
+      if (message.strikes > 1 && message.state === 'sent') this.#doubtsLinkUntil = now + DOUBT_MS;
+      Object.assign(message, { strikes: 0, proofs: 0, refusal: undefined, finding: undefined });
     }
-    for (const [name, { givenUp }] of this.#names) if (givenUp === 0) this.#names.delete(name);
   }
 
   /** A connection ended just after a message of QoS 0. If that recurs, only acknowledgements can identify the cause. */
@@ -100,23 +81,37 @@ export class Refusals {
     return now < this.#raisesQos0Until || (this.#names.size > 0 && this.#names.has(name()));
   }
 
+  #strike(message: OutgoingMessage, now: number): void {
+    const { topic, payload } = message.packet;
+    const isLarge = payload.length > this.#bytes.accepted;
+    const isKnown = this.isTooLarge(message.packet) || (!isLarge && this.#names.has(topic));
+    const needed = STRIKES[isKnown ? 'known' : now < this.#doubtsLinkUntil ? 'doubtful' : 'usual'];
+    if (this.isOvertaken(message) || (message.finding && message.proofs > 0)) message.proofs++;
+    if (++message.strikes < needed || message.finding === 'blamed') return;
+    message.finding = isKnown || message.proofs >= PROOFS ? 'blamed' : 'closing';
+    if (message.finding !== 'blamed') return;
+    if (isLarge) this.#bytes.blamed = Math.min(this.#bytes.blamed, payload.length);
+    else setRecent(this.#names, topic, (this.#names.get(topic) ?? 0) + 1);
+  }
+
   #decide(message: OutgoingMessage, answer: Refusal, all: readonly OutgoingMessage[], now: number): Verdict {
+    const { finding, isHeld, packet } = message;
+    const { topic } = packet;
     const forMs = now - (message.refusal?.since ?? now);
     if (ABOUT_PAYLOAD.includes(answer)) return 'dead-letter';
     if (answer === REASON.notAuthorized) return 'hold';
-    if (answer === 'closed' && !closesConnections(message)) return 'retry';
+    if (answer === 'closed' && finding === undefined) return 'retry';
     if (this.#limitMs !== undefined && forMs >= this.#limitMs) return 'dead-letter';
-    const { topic } = message.packet;
     const [isLate, isOvertaken] = [forMs >= NAME_TIMEOUT_MS, this.isOvertaken(message)];
     if (answer === 'closed') {
-      const { givenUp = 0 } = this.#names.get(topic) ?? {};
+      const ofName = all.filter((other) => other.packet.topic === topic);
+      const large = ofName.filter((other) => this.isTooLarge(other.packet));
       // holding its name frees the window, and spaces the attempts, each of which interrupts all names
-      const isInTheWay = all.length >= CROWD && isLate && (message.proofs === 0 || this.#limitMs !== undefined);
-      if (!message.isHeld && (givenUp > 1 || isInTheWay)) return 'hold';
-      if (this.#limitMs === undefined && (givenUp > 0 || isBlamed(message))) return 'dead-letter';
+      const isInTheWay = finding === 'closing' ? all.length >= CROWD && isLate : large.length >= CROWD;
+      if (!isHeld && (isInTheWay || (this.#names.get(topic) ?? 0) > 2)) return 'hold';
+      if (finding === 'blamed') return this.#limitMs === undefined ? 'dead-letter' : 'retry';
       // the next attempt brings the later held messages, one of which can show whether the other broker accepts any
-      const isLast = !all.some((other) => other.packet.topic === topic && !closesConnections(other));
-      return message.isHeld && isLast && message.proofs === 0 && isLate ? 'hold' : 'retry';
+      return isHeld && isLate && message.proofs === 0 && ofName.every((other) => other.finding) ? 'hold' : 'retry';
     }
     if (this.#limitMs !== undefined) return 'retry';
     if (ABOUT_NAME.includes(answer)) return 'dead-letter';
@@ -125,11 +120,5 @@ export class Refusals {
     const ofName = refused.filter(({ packet }) => packet.topic === topic);
     if (ofName.length >= CROWD && !message.hasNamePassed && (isLate || isOvertaken)) return 'dead-letter';
     return refused.length >= CROWD && isLate && isOvertaken ? 'dead-letter' : 'retry';
-  }
-
-  /** Of a name that is known to end connections, a message needs only the last strike. */
-  #strikesOf({ packet, strikes }: OutgoingMessage): number {
-    const name = this.#names.size === 0 ? undefined : this.#names.get(packet.topic);
-    return name !== undefined && packet.payload.length >= name.bytes ? Math.max(strikes, PINGS.length - 1) : strikes;
   }
 }

@@ -38,7 +38,7 @@ function notesOf({
 }: BridgeJson): string[] {
   return [
     state === 'stalled' && 'it is connected, but its messages wait or are all refused',
-    held > 0 && `held messages: ${held}. They are sent when the other broker authorizes their names`,
+    held > 0 && `held messages: ${held}. They are sent when the other broker accepts their names`,
     deadLetterTopic && `dead letters: ${deadLetters}. List them with: robust-server dead ls ${deadLetterTopic}`,
     lastError && `last error at ${new Date(lastError.at).toISOString()}: ${printable(lastError.message)}`,
     skipped > 0 && `retention removed ${skipped} offsets before they were sent`,
