@@ -186,18 +186,15 @@ export class RunningBridge {
     this.#closeLocal();
     await this.#held.load();
     this.#stop.signal.throwIfAborted();
+    const { clock } = this.#options.ctx;
     const local = this.#options.newLocalClient();
     this.#local = local;
     local.resendFrom(this.#held);
     local.raiseQos(({ topic, retain }) => {
       // if this change were lost in an outage, the other broker's older value would replace it here
       if (retain && this.#rules.in.delivers(topic)) return true;
-      // it has to follow the older values that are held
-      if (retain && this.#held.queues.of(topic) !== undefined) return true;
-      return this.#outgoing.refusals.needsAck(
-        () => this.#rules.out.rename(topic) ?? '',
-        this.#options.ctx.clock.monotonic(),
-      );
+      if (retain && this.#held.queues.of(topic) !== undefined) return true; // it follows the values that are held
+      return this.#outgoing.refusals.needsAck(() => this.#rules.out.rename(topic) ?? '', clock.monotonic());
     });
     local.onSkipped((shard, from, to) => this.#backlog.countSkipped(shard, from, to));
     local.onDropped((name) => this.#options.counters.drop('out', 'link_down', name));

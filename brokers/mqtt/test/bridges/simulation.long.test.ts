@@ -40,6 +40,9 @@ test.each(firsts)(
   },
 );
 
+test('QoS 2 messages that passed unanswered are not repeated when their name is refused next', () =>
+  simulate(7707).finally(closeWorlds));
+
 async function simulate(seed) {
   const random = new SeededRandom(seed);
   const chance = (share) => random.next() < share;

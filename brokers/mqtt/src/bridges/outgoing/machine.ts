@@ -167,7 +167,7 @@ export class Outgoing {
       if (message === undefined)
         return this.#inFlight.size < port.window && this.#line.filter(({ isHeld }) => !isHeld).length < MAX_WINDOW;
       const { packet } = message;
-      if (packet.qos > 0 && port.behindHeld(message) !== undefined) {
+      if (packet.qos > 0 && !message.mustBeResent && port.behindHeld(message) !== undefined) {
         this.#proof = undefined;
         this.#leaveLine(message, 'holding');
         message.refusal = undefined;
@@ -186,7 +186,10 @@ export class Outgoing {
     const message = this.#messages.get(packetId);
     if (message?.state !== 'sent') return;
     const isDenied = reason === REASON.notAuthorized;
-    this.#denial = isDenied ? { at: now, isRetry: message.isHeld } : undefined;
+    this.#denial = isDenied ? { at: now, isRetry: message.isHeld || message.mustBeResent === true } : undefined;
+    for (const other of isDenied && message.isInDoubt ? this.#line : [])
+      other.mustBeResent ||= other.isInDoubt && other.packet.qos === 2 && other.packet.topic === message.packet.topic;
+    message.mustBeResent = false;
     const isPermitted = !isDenied && this.#port?.behindHeld(message) === undefined;
     lruSet(this.#permits, message.packet.topic, isPermitted ? now + PERMIT_MS : 0, MAX_WINDOW);
     this.#inFlight.delete(message);

@@ -27,6 +27,8 @@ export interface OutgoingMessage {
   isHeld: boolean;
   /** It was in flight when a connection ended, so the other broker may have it. */
   isInDoubt: boolean;
+  /** It is in doubt, and may have passed before its name was refused. Holding it unasked could deliver it twice. */
+  mustBeResent?: boolean;
   /** A later retained message with its name was sent, and must not be replaced. */
   isSuperseded?: boolean;
   /** The connections that ended at this message since the link last failed by itself. */
