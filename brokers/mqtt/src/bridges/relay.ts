@@ -149,8 +149,7 @@ export class Relay {
   /** Sends the messages that the window and the socket allow. */
   send(): void {
     if (!this.#isSending) return;
-    const { clock } = this.#options;
-    const now = clock.monotonic();
+    const now = this.#options.clock.monotonic();
     this.#local.setWritable(this.outgoing.pump(now));
     const at = this.outgoing.wakeAt(now);
     if (at >= (this.#timer?.at ?? Infinity)) return;
@@ -159,7 +158,7 @@ export class Relay {
       this.#timer = undefined;
       this.send();
     };
-    this.#timer = { at, timer: clock.timer(Math.ceil(at - now), wake) };
+    this.#timer = { at, timer: this.#options.clock.timer(Math.ceil(at - now), wake) };
   }
 
   fromRemote(packet: MessagePacket | { readonly type: 'pingresp' }): void {

@@ -90,10 +90,8 @@ export class RemoteLink {
     const { clock } = this.#options;
     this.#timer = clock.timer(intervalMs / 2, () => {
       const silentMs = clock.monotonic() - Math.max(this.#receivedAt, this.#transferredAt);
-      if (silentMs >= 1.5 * intervalMs && !this.#socket.isPaused) {
-        this.#lose(`the other broker sent nothing for ${Math.round(silentMs / 1000)} s`, false);
-        return;
-      }
+      if (silentMs >= 1.5 * intervalMs && !this.#socket.isPaused)
+        return this.#lose(`the other broker sent nothing for ${Math.round(silentMs / 1000)} s`, false);
       this.write(PINGREQ);
       this.keepAlive(intervalMs);
     });

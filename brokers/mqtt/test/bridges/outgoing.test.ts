@@ -17,6 +17,7 @@ function play(
     connections = 3000,
     limitMs = undefined,
     bytesOf = (_id) => 1,
+    isOffered = (_id, _result) => true,
   },
 ) {
   const machine = new Outgoing(limitMs);
@@ -43,8 +44,9 @@ function play(
       deadLetter: store(result.dead),
       end: ({ original }) => pending.delete(original.packetId),
     };
-    machine.connected(port, new Set(connection === 0 ? [] : pending.keys()));
+    machine.connected(port, new Set([...pending.keys()].filter((id) => pending.get(id).dup)));
     for (const [packetId, message] of pending) {
+      if (!isOffered(packetId, result)) continue;
       const packet = { ...message, packetId, qos: 1, payload: { length: bytesOf(packetId) } };
       message.dup = true;
       machine.offer(packet, packet, false, now);
@@ -141,8 +143,46 @@ test('after the first message that is too large, the further ones are given up w
     bytesOf: (id) => (isLarge(id) ? 5000 : 10),
   });
   expect(result).toMatchObject({
-    dead: ids(100).filter(isLarge),
+    // nothing passes after the last one, so it may be the link that fails
+    dead: ids(99).filter(isLarge),
     delivered: ids(100).filter((id) => !isLarge(id)),
     held: [],
   });
+});
+
+test.each([
+  ['size', 5000, 'b'],
+  ['name', 10, 'a'],
+])(
+  'a message that was given up for its %s makes no dead letters when the other broker fails on all',
+  (_, bytes, name) => {
+    let failsUntil = 0;
+    const answer = (id, connection) => {
+      if (id > 3) failsUntil ||= connection + 12;
+      return id === 1 || connection < failsUntil ? 'close' : 0;
+    };
+    const names = ['a', 'c', 'c', ...Array(10).fill(name)];
+    const bytesOf = (id) => (names[id - 1] === 'c' ? 10 : bytes);
+    const result = play(names, { answer, bytesOf, isOffered: (id, { dead }) => id <= 3 || dead.length > 0 });
+    expect(result).toMatchObject({ dead: [1], held: [], delivered: ids(13).slice(1) });
+  },
+);
+
+test('messages above a limit that was lowered are given up without holding their name', () => {
+  const isLarge = (id) => id <= 6;
+  const result = play(Array(12).fill('a'), {
+    answer: (id) => (id > 1 && isLarge(id) ? 'close' : 0),
+    bytesOf: (id) => (isLarge(id) ? 5000 : 10),
+    connections: 5 * 25,
+    isOffered: (id, { delivered }) => id === 1 || delivered.length > 0,
+  });
+  expect([result.dead.toSorted(), result.held]).toEqual([[2, 3, 4, 5, 6], []]);
+});
+
+test('the message that tests the other broker overtakes no valid one', () => {
+  const result = play(Array(4).fill('a'), {
+    answer: (id) => (id === 1 ? 'close' : 0),
+    bytesOf: (id) => [300, 400, 100, 10][id - 1],
+  });
+  expect(result).toMatchObject({ dead: [1], delivered: [2, 3, 4] });
 });

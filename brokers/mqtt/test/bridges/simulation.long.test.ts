@@ -40,8 +40,10 @@ test.each(firsts)(
   },
 );
 
-test('QoS 2 messages that passed unanswered are not repeated when their name is refused next', () =>
-  simulate(7707).finally(closeWorlds));
+test('QoS 2 messages that passed unanswered are not repeated when their name is refused next', async () => {
+  await simulate(7707);
+  await closeWorlds();
+});
 
 async function simulate(seed) {
   const random = new SeededRandom(seed);

@@ -11,7 +11,7 @@ import { FAILURE } from '../../session/session.ts';
 import { EMPTY_PUBLISH } from '../client-codec.ts';
 import { MAX_WINDOW } from '../settings.ts';
 import type { OutgoingMessage, Refusal } from './message.ts';
-import { Refusals } from './refusals.ts';
+import { Refusals, SMALL_BYTES } from './refusals.ts';
 
 /** The first delay before a message is tried again. */
 export const RETRY_MS = 1000;
@@ -245,11 +245,12 @@ export class Outgoing {
       verdict === 'hold' || (verdict === 'dead-letter' && message.isHeld && !this.refusals.isTooLarge(suspect));
     if (verdict !== 'retry') return { hasProgressed: true, isDenial: isPaced, isUrgent: !isPaced, suspect };
     if (message === test) return { suspect };
-    // the next message in order, unless that ends connections too
-    const rank = (other: OutgoingMessage): number => (other.finding ? other.strikes : 0);
-    const [next] = this.#line
-      .filter(({ packet }) => packet.topic === suspect.topic && packet.qos > 0)
-      .sort((a, b) => rank(a) - rank(b));
+    // the next message in order, unless that ends connections too, or is as large as one that has failed
+    const later = this.#line.filter(({ packet }) => packet.topic === suspect.topic && packet.qos > 0);
+    const failed = later.flatMap(({ strikes, packet }) => (strikes > 0 ? packet.payload.length : []));
+    const limit = Math.min(this.refusals.bytes.blamed, ...failed.filter((bytes) => bytes > SMALL_BYTES));
+    const rank = (one: OutgoingMessage): number => (one.finding ? one.strikes : +(one.packet.payload.length >= limit));
+    const [next] = later.sort((a, b) => rank(a) - rank(b));
     if (next && message.finding === 'closing' && message.proofs === 0)
       this.#test = { message: next, until: now + TEST_WITHIN_MS };
     const hasProgressed = before === undefined || isBeingProven(message);

@@ -5,10 +5,11 @@ import { MAX_WINDOW } from '../settings.ts';
 import type { OutgoingMessage, Refusal, Verdict } from './message.ts';
 
 /**
- * The strikes after which a message, and not the link, is taken to end connections. It is `known` if a message that is
- * no larger, or one with its name, was blamed. A link is `doubtful` if it broke twice at a message that then passed.
+ * The strikes after which a message, and not the link, is taken to end connections. It is `known` if others pass while
+ * it fails, and one with its name or size was blamed. A link is `doubtful` if a message passed at its third attempt.
  */
-const STRIKES = { usual: 16, known: 2, doubtful: 128 };
+const STRIKES = { usual: 16, known: 3, doubtful: 128 };
+export const SMALL_BYTES = 255; // no broker's size limit is this low
 const DOUBT_MS = 600_000;
 /** The strikes that it takes to blame a message, once another has shown that the other broker works. */
 const PROOFS = 3;
@@ -24,8 +25,8 @@ export class Refusals {
   readonly #limitMs: number | undefined;
   /** The number of blamed messages of each name, since the other broker last accepted one of it. */
   readonly #names = new Map<string, number>();
-  /** The largest payload that was accepted, or that any broker takes, and the smallest larger one that was blamed. */
-  readonly #bytes = { accepted: 255, blamed: Infinity };
+  /** The largest payload that was accepted since the link last failed, and the smallest larger one that was blamed. */
+  readonly bytes: { accepted: number; blamed: number } = { accepted: SMALL_BYTES, blamed: Infinity };
   #doubtsLinkUntil = Number.NEGATIVE_INFINITY;
   #accepted = 0;
   #closedOnQos0At = Number.NEGATIVE_INFINITY;
@@ -38,8 +39,8 @@ export class Refusals {
 
   accepted({ topic, payload }: Publish): void {
     this.#accepted++;
-    this.#bytes.accepted = Math.max(this.#bytes.accepted, payload.length);
-    if (payload.length >= this.#bytes.blamed) this.#bytes.blamed = Infinity;
+    this.bytes.accepted = Math.max(this.bytes.accepted, payload.length);
+    if (payload.length >= this.bytes.blamed) this.bytes.blamed = Infinity;
     if (this.#names.size > 0) this.#names.delete(topic);
   }
 
@@ -53,7 +54,7 @@ export class Refusals {
   }
 
   isTooLarge({ payload }: Publish): boolean {
-    return payload.length >= this.#bytes.blamed;
+    return payload.length >= this.bytes.blamed;
   }
 
   /** Whether another message was accepted since this one was last refused. */
@@ -63,6 +64,7 @@ export class Refusals {
 
   /** The link has failed by itself, or the other broker has recovered, so the strikes so far prove nothing. */
   acquit(all: Iterable<OutgoingMessage>, now: number): void {
+    this.bytes.accepted = SMALL_BYTES;
     for (const message of all) {
       if (message.refusal?.answer !== 'closed' || message.refusal.verdict !== 'retry') continue;
       if (message.strikes > 1 && message.state === 'sent') this.#doubtsLinkUntil = now + DOUBT_MS;
@@ -83,14 +85,14 @@ export class Refusals {
 
   #strike(message: OutgoingMessage, now: number): void {
     const { topic, payload } = message.packet;
-    const isLarge = payload.length > this.#bytes.accepted;
-    const isKnown = this.isTooLarge(message.packet) || (!isLarge && this.#names.has(topic));
-    const needed = STRIKES[isKnown ? 'known' : now < this.#doubtsLinkUntil ? 'doubtful' : 'usual'];
+    const isLarge = payload.length > this.bytes.accepted;
     if (this.isOvertaken(message) || (message.finding && message.proofs > 0)) message.proofs++;
+    const isKnown = message.proofs > 0 && (this.isTooLarge(message.packet) || (!isLarge && this.#names.has(topic)));
+    const needed = STRIKES[now < this.#doubtsLinkUntil ? 'doubtful' : isKnown ? 'known' : 'usual'];
     if (++message.strikes < needed || message.finding === 'blamed') return;
     message.finding = isKnown || message.proofs >= PROOFS ? 'blamed' : 'closing';
     if (message.finding !== 'blamed') return;
-    if (isLarge) this.#bytes.blamed = Math.min(this.#bytes.blamed, payload.length);
+    if (isLarge) this.bytes.blamed = Math.min(this.bytes.blamed, payload.length);
     else setRecent(this.#names, topic, (this.#names.get(topic) ?? 0) + 1);
   }
 
