@@ -31,6 +31,7 @@ export { delayedCursorOf } from './delayed/listing.ts';
 export { DELAY_HEADERS, type IntakeRequest, parseIntakeRequest, parseIsoTime } from './delayed/when.ts';
 export { FirstKeys } from './first-keys.ts';
 export { EMPTY_MAP, EMPTY_SET, type LazyMap, type LazySet, withEntry, withMember } from './lazy-collections.ts';
+export { appendWhenReady } from './log/append-when-ready.ts';
 export { countHidden, findHidden, type HiddenOffsets } from './log/hidden-offsets.ts';
 export { OMISSIONS, OmissionWatch, type OnOmitted, omissionsIn } from './log/omissions.ts';
 export { readHeaderAt, readSkippingTrimmed } from './log/read-shard.ts';

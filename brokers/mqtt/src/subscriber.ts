@@ -60,6 +60,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   /** Only a bridge sets these. `onRetained` is called when a message from the log is queued with the retain flag. */
   declare needsAck: DeliverySink['needsAck'];
   declare onDropped: DeliverySink['onDropped'];
+  declare droppedTo: WeakMap<Shard, number> | undefined;
   declare onRetained: ((name: string) => void) | undefined;
   declare readOwn: ResendOptions['readOwn'];
   readonly #session: Session;
@@ -161,12 +162,13 @@ export class Subscriber implements DeliverySink, GroupMember {
     this.#sendEvents();
   }
 
-  /** Reports the waiting messages that the session's next connection will not see again. */
+  /** Reports the waiting messages that the session's next connection will not see or report. */
   dropUnsent(): void {
     const queued = this.#session.queuedMessages();
     const next = this.#positions(queued.length > 0 ? this.currentPositions().next : []);
     for (const { message, qos, tail, offset = 0 } of queued) {
-      const isLost = tail ? qos === 0 && offset < (next.get(tail.shard) ?? 0) : SysTopics.isIn(message.topic);
+      const passed = tail ? Math.max(next.get(tail.shard) ?? 0, this.droppedTo?.get(tail.shard) ?? 0) : 0;
+      const isLost = tail ? qos === 0 && offset < passed : SysTopics.isIn(message.topic);
       if (isLost) this.onDropped?.(message.topic);
     }
     for (const outbound of this.#events?.take(Number.POSITIVE_INFINITY) ?? []) this.#dropEvent(outbound);

@@ -132,10 +132,8 @@ export class Bridges {
         ...(running.lastError && { lastError: running.lastError }),
       };
     });
-    const removed = [...this.#removed].map(([name, { removedAt = 0 }]): BridgeInfo => {
-      return { name, state: 'removed', since: removedAt };
-    });
-    return [...configured, ...removed];
+    const removed = [...this.#removed].map(([name, { removedAt = 0 }]) => ({ name, since: removedAt }));
+    return [...configured, ...removed.map((one): BridgeInfo => ({ ...one, state: 'removed' }))];
   }
 
   warnings(): BrokerWarning[] {

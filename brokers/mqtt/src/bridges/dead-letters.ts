@@ -8,7 +8,7 @@ import {
   toDeadLetter,
   toRecord,
 } from '@robustmq/broker-common';
-import { BRIDGE_DEAD_LETTER_PREFIX, validateRecord } from '@robustmq/broker-common/internal';
+import { appendWhenReady, BRIDGE_DEAD_LETTER_PREFIX, lruSet, validateRecord } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
   encodeBatch,
@@ -25,7 +25,6 @@ import { Condition, errorMessage, isShardLimitError } from '@robustmq/core/inter
 import { isServerOnly } from '../handlers/publish.ts';
 import type { MqttSettings } from '../settings.ts';
 import type { BridgeCounters, Direction } from './counters.ts';
-import { setRecent } from './recent.ts';
 import { bridgeSessionId } from './session-id.ts';
 
 const MIB = 1024 * 1024;
@@ -61,10 +60,7 @@ export interface DeadLetterOptions {
   report(problem: string): void;
 }
 
-/** The published types leave this member out. */
-interface InternalStorage extends StorageAdapter {
-  isVolatile?(topic: Topic): boolean;
-}
+type Volatility = { isVolatile?(topic: Topic): boolean }; // the published types leave it out
 
 /** Writes the messages that one bridge gives up to its dead-letter topic. */
 export class BridgeDeadLetters {
@@ -101,7 +97,7 @@ export class BridgeDeadLetters {
       isDone = !connection.hasEnded && (await this.#write(refused));
     }
     this.#pendingBytes -= bytes;
-    if (isDone && key !== undefined) setRecent(this.#retained, key, closes);
+    if (isDone && key !== undefined) lruSet(this.#retained, key, closes);
     if (this.#pendingBytes === 0) this.#written.notifyAll();
   }
 
@@ -122,10 +118,7 @@ export class BridgeDeadLetters {
     try {
       this.#opening ??= this.#openTopic().finally(() => (this.#opening = undefined));
       const shard = ctx.storage.shard(await this.#opening, 0);
-      const batch = encodeBatch([await this.#letterFor(refused, shard)]);
-      for (let credit = shard.ready(batch.length); credit !== undefined; credit = shard.ready(batch.length))
-        await credit;
-      await shard.append([batch]);
+      await appendWhenReady(shard, encodeBatch([await this.#letterFor(refused, shard)]));
       counters.deadLetters.value++;
       return true;
     } catch (error) {
@@ -180,7 +173,7 @@ export class BridgeDeadLetters {
 }
 
 /** Overrides the settings that would lose dead letters, unless the operator chose them for this topic. */
-async function safeguardsFor(topic: Topic, storage: InternalStorage): Promise<TopicOverrides> {
+async function safeguardsFor(topic: Topic, storage: StorageAdapter & Volatility): Promise<TopicOverrides> {
   const { settings, origins } = topic;
   const isInherited = (path: keyof typeof settings): boolean =>
     settings[path] !== undefined && origins[path] !== 'topic' && !origins[path]?.includes('bridge-dead');

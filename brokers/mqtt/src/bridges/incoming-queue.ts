@@ -2,7 +2,6 @@ import type { Clock, Timer } from '@robustmq/core';
 import type { Puback } from '../codec/packet/puback.ts';
 import type { Publish } from '../codec/packet/publish.ts';
 import type { Pubrec } from '../codec/packet/pubrec.ts';
-import { FAILURE } from '../session/session.ts';
 import { EMPTY_PUBLISH } from './client-codec.ts';
 import { DISCARDED, TRY_AGAIN } from './local-client.ts';
 
@@ -20,7 +19,6 @@ export interface IncomingOptions {
   readonly clock: Clock;
   readonly retryMs: number;
   store(packet: Publish): void;
-  stored(): void;
   acknowledge(ack: Puback | Pubrec): void;
   fail(why: string): void;
 }
@@ -71,7 +69,6 @@ export class IncomingQueue {
 
   /** The message is stored or dropped. Acknowledgements are sent in order [MQTT-4.6.0-2]. */
   #settled(entry: Entry, ack: Puback | Pubrec): void {
-    if (entry.packet.topic !== DISCARDED && ack.reason < FAILURE) this.#options.stored();
     entry.ack = ack;
     for (const [packetId, first] of this.#entries) {
       if (first.ack === undefined) break;

@@ -1,5 +1,6 @@
 import { Duplex } from 'node:stream';
 import { ANONYMOUS, type ClientLog, type LiveFeed, type Message, type ShardOffset } from '@robustmq/broker-common';
+import { lruSet } from '@robustmq/broker-common/internal';
 import { type Clock, isStorageError, type Principal, type RobustError, type Shard } from '@robustmq/core';
 import { Condition, isShardLimitError } from '@robustmq/core/internal';
 import { encodePacket, type Outgoing } from '../codec/packet/packet.ts';
@@ -18,7 +19,6 @@ import { keptFilters } from './edited-filters.ts';
 import type { HeldLog } from './held/log.ts';
 import type { HeldMessage } from './held/records.ts';
 import { limitedToMqtt } from './mqtt-only.ts';
-import { setRecent } from './recent.ts';
 import { MAX_MQTT_PACKET_BYTES } from './remote-link.ts';
 import { MAX_WINDOW } from './settings.ts';
 import type { Filters } from './topic-rules.ts';
@@ -51,6 +51,8 @@ const MAX_RESENT_BYTES = 262_144;
 
 export interface LocalEvents {
   packet(packet: MessagePacket): void;
+  /** An incoming message of QoS 1 or 2 was stored, perhaps after the connection has ended. */
+  stored(): void;
   /** An incoming message was refused for good. It is acknowledged when the promise resolves. */
   refused(message: Message, why: string): Promise<void>;
   /** The same for a message that cannot be kept. It is acknowledged at once. */
@@ -67,8 +69,9 @@ export interface LocalEvents {
  * through the transport as bytes, which applies backpressure.
  */
 export class LocalClient extends Connection {
+  readonly #ended = Promise.withResolvers<string>();
   /** Resolves to the reason when the connection has ended. */
-  readonly ended: Promise<string>;
+  readonly ended: Promise<string> = this.#ended.promise;
   /** The retained messages in the topics that the bridge may read. */
   readonly retained: Pick<ConnectionServices['retained'], 'find' | 'hasRoomFor'>;
   /** The {@link pending} positions that the session was resumed with. */
@@ -90,7 +93,6 @@ export class LocalClient extends Connection {
   readonly #resent = new Condition();
   /** The filters that the session is to have. */
   #filters: Filters = new Map();
-  #onEnded: ((why: string) => void) | undefined;
   #events: LocalEvents | undefined;
   /** Packets that the session sent before {@link forwardTo}. */
   #early: MessagePacket[] = [];
@@ -116,7 +118,6 @@ export class LocalClient extends Connection {
       hasRoomFor: (message) => services.retained.hasRoomFor(message),
     };
     this.#clock = services.clock;
-    this.ended = new Promise((resolve) => (this.#onEnded = resolve));
   }
 
   /** Opens the session with the part of its backlog that these filters match. @throws if it cannot be opened now */
@@ -197,9 +198,9 @@ export class LocalClient extends Connection {
       flight.shard && log.isIn(flight.shard) ? read(flight, flight.shard) : undefined;
   }
 
-  /** Sends the messages of QoS 0 that `isWanted` selects with QoS 1, which also keeps them during an outage. */
-  raiseQos(isWanted: (message: Message) => boolean): void {
-    this.subscriber.needsAck = isWanted;
+  /** `needsAck` raises a message from QoS 0 to 1, so that an outage keeps it. `onDropped` is told of the others. */
+  treatQos0(hooks: Pick<LocalClient['subscriber'], 'needsAck' | 'onDropped' | 'droppedTo'>): void {
+    Object.assign(this.subscriber, hooks);
   }
 
   /**
@@ -251,11 +252,6 @@ export class LocalClient extends Connection {
     this.#feed.onSkipped(this.subscriber.inbox, listener);
   }
 
-  /** Reports the client events and messages of QoS 0 that cannot wait for the link. */
-  onDropped(listener: (name: string) => void): void {
-    this.subscriber.onDropped = listener;
-  }
-
   override send(packet: Outgoing): void {
     switch (packet.type) {
       case 'connack':
@@ -300,6 +296,7 @@ export class LocalClient extends Connection {
       return;
     }
     if (!SysTopics.isIn(message.topic)) this.#storing.set(token, message);
+    else if (token !== 0) this.#events?.stored();
     if (message.retain) this.#changed?.add(message.topic);
     if (message.retain && !this.retained.hasRoomFor(message)) {
       // waiting for room could take for ever, and would hold back every later message
@@ -324,7 +321,7 @@ export class LocalClient extends Connection {
     super.close(end);
     this.#stream.destroy();
     this.#resent.notifyAll();
-    this.#onEnded?.(end.why);
+    this.#ended.resolve(end.why);
   }
 
   protected override onPublishResult(
@@ -338,6 +335,7 @@ export class LocalClient extends Connection {
     this.#storing.delete(token);
     if (error === undefined) {
       if (this.#refusedSince.has(topic)) this.#refusedSince.clear();
+      this.#events?.stored();
       answer(success);
     } else if (token !== 0 && !this.#isFinal(error, topic)) {
       this.#events?.problem(`an incoming message for ${topic.slice(0, 200)} cannot be stored now: ${error.message}`);
@@ -357,7 +355,7 @@ export class LocalClient extends Connection {
     const now = this.#clock.monotonic();
     if (now - this.#refusedAt > 5 * NAME_TIMEOUT_MS) this.#refusedSince.clear();
     const [since = now] = this.#refusedSince.values();
-    setRecent(this.#refusedSince, topic, since);
+    lruSet(this.#refusedSince, topic, since);
     this.#refusedAt = now;
     return now - since >= NAME_TIMEOUT_MS;
   }

@@ -18,17 +18,15 @@ interface Marked {
 export class LoopMarks {
   /** Eight characters that stand for the cluster's id. */
   readonly shortId: string;
-  readonly #cluster: string;
 
   constructor(clusterId: string) {
     this.shortId = hex(crc32(clusterId));
-    this.#cluster = `${this.shortId}:`;
   }
 
   /** Whether a message that is about to be stored under `localName` has been here before. */
   hasReturned(localName: string, { payload, properties: { user } }: Marked): boolean {
-    if (user?.some(([name, value]) => name === PROPERTY && value.startsWith(this.#cluster)) !== true) return false;
-    const mark = this.#markOf(localName, payload);
+    if (user?.some(([name, value]) => name === PROPERTY && value.startsWith(this.shortId)) !== true) return false;
+    const mark = this.#markOf(localName, `/${hex(crc32(payload))}`);
     return user.some(([name, value]) => name === PROPERTY && value === mark);
   }
 
@@ -38,11 +36,11 @@ export class LoopMarks {
     // marks of other payloads were copied from earlier messages, and would accumulate in a long exchange
     const kept = user.filter(([name, value]) => name !== PROPERTY || value.endsWith(checksum));
     if (kept.filter(([name]) => name === PROPERTY).length >= MAX_MARKS) return undefined;
-    return [...kept, [PROPERTY, `${this.#cluster}${hex(crc32(localName))}${checksum}`]];
+    return [...kept, [PROPERTY, this.#markOf(localName, checksum)]];
   }
 
-  #markOf(localName: string, payload: Uint8Array): string {
-    return `${this.#cluster}${hex(crc32(localName))}/${hex(crc32(payload))}`;
+  #markOf(localName: string, checksum: string): string {
+    return `${this.shortId}:${hex(crc32(localName))}${checksum}`;
   }
 }
 

@@ -10,13 +10,14 @@ import { type MessagePacket, PINGREQ, reasonText } from './client-codec.ts';
 import type { DropReason } from './counters.ts';
 import type { Refused } from './dead-letters.ts';
 import { HeldIntake } from './held/intake.ts';
-import { type HoldOptions, NOT_AUTHORIZED } from './held/options.ts';
+import type { HoldOptions } from './held/options.ts';
 import { HeldRetries } from './held/retries.ts';
 import { IncomingQueue } from './incoming-queue.ts';
 import type { LocalClient } from './local-client.ts';
 import type { LoopMarks } from './loop-marks.ts';
-import { type Ending, type Outgoing, type OutgoingPort, RETRY_MS } from './outgoing/machine.ts';
-import type { OutgoingMessage, Refusal } from './outgoing/message.ts';
+import { type Outgoing, type OutgoingPort, RETRY_MS } from './outgoing/machine.ts';
+import { type OutgoingMessage, type Refusal, textOf } from './outgoing/message.ts';
+import type { Ending } from './outgoing/refusals.ts';
 import { MIN_BYTES_PER_MS, type RemoteLink } from './remote-link.ts';
 import { RetainedLedger } from './retained-ledger.ts';
 import { type BridgeSettings, MAX_WINDOW } from './settings.ts';
@@ -26,7 +27,6 @@ import type { TopicRules } from './topic-rules.ts';
 const MQTT_3_WINDOW = 20;
 /** A message without an answer keeps its place in the window, and MQTT allows a resend only on a new connection. */
 const ACK_TIMEOUT_MS = 120_000;
-const CLOSES = 'the other broker closes the connection or does not answer';
 
 /** The parts of a bridge that outlive a connection. */
 export interface RelayOptions extends Omit<HoldOptions, 'signal' | 'local' | 'retryMs'> {
@@ -52,8 +52,6 @@ interface Ends {
  * acknowledges no message that it passes on, so each session keeps a message until the other one has stored it.
  */
 export class Relay {
-  /** Whether the other broker has accepted a message, or one was given up. */
-  hasProgressed = false;
   /** Set when the connection has ended. */
   ending: Ending = {};
   /** The number of incoming messages of QoS 1 and 2. */
@@ -88,7 +86,6 @@ export class Relay {
       clock: options.clock,
       retryMs,
       store: (packet) => local.receive(packet),
-      stored: () => options.counters.forwarded.in.value++,
       // a refusal here is final, and some brokers close the connection when they are told of one
       acknowledge: (ack) => this.#remote.send({ ...ack, reason: REASON.success }),
       fail: ends.fail,
@@ -113,6 +110,7 @@ export class Relay {
     for (const packetId of connack.sessionPresent ? [] : local.session.received) this.#release(packetId);
     local.forwardTo({
       packet: (packet) => this.#fromLocal(packet),
+      stored: () => options.counters.forwarded.in.value++,
       refused: (message, why) => {
         options.counters.drop('in', 'refused', message.topic, why);
         // it was counted when it was handed over
@@ -293,10 +291,7 @@ export class Relay {
       publish: (packet) => this.#remote.send(packet),
       ping: () => this.#remote.write(PINGREQ),
       behindHeld: (message) => this.#behindHeld(message),
-      accepted: () => {
-        counters.forwarded.out.value++;
-        this.hasProgressed = true;
-      },
+      accepted: () => counters.forwarded.out.value++,
       refused: ({ topic }, reason) =>
         report(`the other broker did not accept a message for ${topic.slice(0, 200)}: ${reasonText(reason)}`),
       dropped: ({ topic }) => counters.drop('out', 'link_down', topic),
@@ -319,10 +314,9 @@ export class Relay {
     const local = this.#local;
     const { topic, packetId } = original;
     const retried = local.retried.get(packetId);
-    const why = answer === 'closed' ? CLOSES : reasonText(answer);
+    const why = textOf(answer);
     const place = retried === undefined ? local.placeOf(packetId) : this.#retries.placeOf(retried);
     const message = toMessage(original, topic, clock.wall());
-    this.hasProgressed = true;
     void deadLetters.keep({ direction: 'out', message, why, place, closes: answer === 'closed' }, local).then(() => {
       if (!local.hasEnded) counters.drop('out', answer === REASON.packetTooLarge ? 'too_large' : 'refused', topic, why);
       this.#stored(original);
@@ -336,17 +330,10 @@ export class Relay {
   }
 
   #end(message: OutgoingMessage, needsRelease: boolean): void {
-    const { packetId } = message.original;
-    const local = this.#local;
+    const [{ packetId }, local] = [message.original, this.#local];
     const free = (): void =>
       needsRelease ? local.receive({ type: 'pubrec', packetId, reason: REASON.success }) : local.finish(packetId);
-    const { state, refusal } = message;
-    const isSettled = state !== 'holding';
-    // the name of one that was put back for ending connections is in doubt, since the other broker may fail on all
-    const isTooLarge = this.outgoing.refusals.isTooLarge(message.packet);
-    const ofClosing = !isSettled ? 'unknown' : isTooLarge ? 'accepted' : CLOSES;
-    const answer = refusal?.answer === 'closed' ? ofClosing : isSettled ? 'accepted' : refusal && NOT_AUTHORIZED;
-    if (message.isHeld) this.#retries.end(packetId, { isSettled, answer }, free);
+    if (message.isHeld) this.#retries.end(message, this.outgoing.refusals.aboutName(message), free);
     else free();
   }
 }

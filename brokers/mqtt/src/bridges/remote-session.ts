@@ -43,11 +43,11 @@ export interface RemoteSessionOptions extends RelayOptions {
 
 /** One connection to the other broker, from the CONNECT to its end. */
 export class RemoteSession {
+  readonly #ended = Promise.withResolvers<string>();
   /** Resolves to the reason when the connection has ended. */
-  readonly ended: Promise<string>;
+  readonly ended: Promise<string> = this.#ended.promise;
   /** The monotonic time at which the retained messages were last brought up to date. */
   syncedAt: number | undefined;
-  #onEnded: ((why: string) => void) | undefined;
   readonly #options: RemoteSessionOptions;
   readonly #local: LocalClient;
   readonly #link: RemoteLink;
@@ -61,7 +61,6 @@ export class RemoteSession {
     const { settings, version, clientId } = options;
     this.#options = options;
     this.#local = local;
-    this.ended = new Promise((resolve) => (this.#onEnded = resolve));
     this.#link = new RemoteLink(stream, options, {
       packet: (packet) => this.#onPacket(packet),
       unreadable: (head, reason, why) => this.#relay?.dropIncoming(head, reason, { why, isUnreadable: true }),
@@ -93,7 +92,7 @@ export class RemoteSession {
     this.#timer?.cancel();
     this.#relay?.close(isByPeer, reason);
     this.#link.close();
-    this.#onEnded?.(why);
+    this.#ended.resolve(why);
   }
 
   #onPacket(packet: ServerPacket): void {

@@ -1,6 +1,6 @@
-import { LogLimit } from '@robustmq/broker-common';
+import { LogLimit, type Message } from '@robustmq/broker-common';
 import { dial } from '@robustmq/broker-common/internal';
-import { type BrokerContext, type Logger, sleep } from '@robustmq/core';
+import { type BrokerContext, type Logger, type Shard, sleep } from '@robustmq/core';
 import { Backoff, errorMessage, settlesWithin } from '@robustmq/core/internal';
 import type { MqttSettings } from '../settings.ts';
 import { Backlog } from './backlog.ts';
@@ -21,7 +21,6 @@ import { type Filters, TopicRules } from './topic-rules.ts';
 /** How long a message that is not authorized is held without `dropRefusedAfterMs`. */
 const HOLD_MS = 86_400_000;
 const FIRST_RESTART_DELAY_MS = 1000;
-const URGENT_RESTART_MS = 50;
 /** A connection that lasted this long was healthy, and the delay between attempts starts again. */
 const STABLE_MS = 30_000;
 const MEASURE_INTERVAL_MS = 1000;
@@ -49,14 +48,15 @@ export class RunningBridge {
   /** Wall time at which it last connected, lost its connection, stalled, recovered or started. */
   since: number;
   lastError: { readonly message: string; readonly at: number } | undefined;
+  readonly #started = Promise.withResolvers<void>();
   /** Resolves when the local session is open for the first time, or the first attempt has failed. */
-  readonly started: Promise<void>;
+  readonly started: Promise<void> = this.#started.promise;
   readonly retention: BridgeRetention;
-  #onStarted: (() => void) | undefined;
   readonly #options: RunningBridgeOptions;
   readonly #rules: { readonly in: TopicRules; readonly out: TopicRules };
   readonly #outgoing: Outgoing;
   readonly #checksums = new Map<number, number>();
+  readonly #droppedTo = new WeakMap<Shard, number>();
   readonly #deadLetters: BridgeDeadLetters;
   readonly #held: HeldLog;
   readonly #backlog: Backlog;
@@ -83,7 +83,6 @@ export class RunningBridge {
     this.#held = new HeldLog(ctx, name, this.#deadLetters);
     this.#logLimit = new LogLimit(ctx.clock);
     this.since = ctx.clock.wall();
-    this.started = new Promise((resolve) => (this.#onStarted = resolve));
     void this.#run();
     void this.#measure();
     void this.#watchProgress();
@@ -105,27 +104,28 @@ export class RunningBridge {
   }
 
   async #run(): Promise<void> {
-    const { ctx, settings } = this.#options;
+    const { ctx, settings, counters } = this.#options;
     const { signal } = this.#stop;
     const { queues } = this.#held;
     const { maxRestartDelayMs } = settings;
     const backoff = new Backoff(Math.min(FIRST_RESTART_DELAY_MS, maxRestartDelayMs), maxRestartDelayMs);
     while (!signal.aborted) {
       const began = ctx.clock.monotonic();
-      const { size, pausedUntil } = queues;
+      const [{ size, pausedUntil }, settled] = [queues, counters.forwarded.out.value + counters.refused.out];
       const why = await this.#attempt().catch(errorMessage);
-      this.#onStarted?.();
+      this.#started.resolve();
       if (signal.aborted) return;
       const wasStable = this.isConnected && ctx.clock.monotonic() - began > STABLE_MS;
-      const { hasProgressed = false, ending = {} } = this.#remote?.relay ?? {};
-      if (wasStable || hasProgressed || ending.hasProgressed) backoff.reset();
+      const { ending = {} } = this.#remote?.relay ?? {};
+      const hasSettled = counters.forwarded.out.value + counters.refused.out > settled;
+      if (wasStable || hasSettled || ending.hasProgressed) backoff.reset();
       const { topic = '', payload } = ending.suspect ?? {};
       this.#failed(payload ? `${why}, after a message of ${payload.length} bytes for ${topic.slice(0, 200)}` : why);
       // The other broker works, and permitted names wait. This happens once for each name and each pause of the
       // retries, so it cannot become a busy loop.
       if (ending.isDenial && (queues.size > size || queues.pausedUntil !== pausedUntil)) continue;
       // the jitter keeps many sites from reconnecting to their hub at the same moment
-      await this.#sleep((ending.isUrgent ? URGENT_RESTART_MS : backoff.next()) * (0.75 + ctx.random.next() / 4));
+      await this.#sleep(Math.min(ending.delayMs ?? backoff.next(), maxRestartDelayMs) * (0.75 + ctx.random.next() / 4));
     }
   }
 
@@ -137,7 +137,7 @@ export class RunningBridge {
     // A node that was paused may have been replaced. It must not take the sessions back from its successor.
     const row = await this.#ownRow();
     const local = await this.#openLocal();
-    this.#onStarted?.();
+    this.#started.resolve();
     this.#stop.signal.throwIfAborted();
     const socket = dial(settings.address, { owner: `the bridge ${settings.name}`, tls: settings.tls });
     const remote = new RemoteSession(socket, local, {
@@ -190,14 +190,15 @@ export class RunningBridge {
     const local = this.#options.newLocalClient();
     this.#local = local;
     local.resendFrom(this.#held);
-    local.raiseQos(({ topic, retain }) => {
+    const needsAck = ({ topic, retain }: Message): boolean => {
       // if this change were lost in an outage, the other broker's older value would replace it here
       if (retain && this.#rules.in.delivers(topic)) return true;
       if (retain && this.#held.queues.of(topic) !== undefined) return true; // it follows the values that are held
       return this.#outgoing.refusals.needsAck(() => this.#rules.out.rename(topic) ?? '', clock.monotonic());
-    });
+    };
+    const onDropped = (name: string): void => this.#options.counters.drop('out', 'link_down', name);
+    local.treatQos0({ needsAck, onDropped, droppedTo: this.#droppedTo });
     local.onSkipped((shard, from, to) => this.#backlog.countSkipped(shard, from, to));
-    local.onDropped((name) => this.#options.counters.drop('out', 'link_down', name));
     void local.ended.then((why) => this.#local === local && this.#remote?.close(why));
     await local.resume(this.#options.localClientId, this.#rules.out.filters);
     await local.storeFilters();

@@ -64,7 +64,7 @@ function play(
         machine.answered({ type: 'puback', packetId, reason }, now);
       }
     }
-    if (!machine.closed('peer', now).isUrgent) now += 1000;
+    now += machine.closed('peer', now).delayMs ?? 1000;
   }
   return result;
 }
@@ -185,4 +185,19 @@ test('the message that tests the other broker overtakes no valid one', () => {
     bytesOf: (id) => [300, 400, 100, 10][id - 1],
   });
   expect(result).toMatchObject({ dead: [1], delivered: [2, 3, 4] });
+});
+
+test('a broker that limits its rate by closing gets at most three connections a second, after the first message', () => {
+  const attempts = [];
+  let passedAt = 0;
+  const answer = (id, _, now) => {
+    if (id > 1) attempts.push(now);
+    if (now < passedAt + 10_000) return 'close';
+    passedAt = now;
+    return 0;
+  };
+  const { delivered, dead } = play(Array(10).fill('a'), { answer });
+  expect([delivered.toSorted((a, b) => a - b), dead]).toEqual([ids(10), []]);
+  const late = attempts.filter((at) => at > 21_000);
+  expect(late.length / ((late.at(-1) - late[0]) / 1000)).toBeLessThanOrEqual(3);
 });

@@ -241,6 +241,23 @@ test('messages of QoS 0 that an outage loses are counted once, in memory and in 
   await (await start()).until({ dropped: 3 - third.metric('robust_mqtt_bridge_dropped_total'), lag: 0 });
 });
 
+test('messages of QoS 0 that an outage loses are counted once, however often the link then breaks', async () => {
+  const { hub, link, start } = await openSite({ onPublish: () => (hub.received('connect').length > 5 ? 0 : 'close') });
+  link.cut();
+  const first = await start();
+  await first.publish(1);
+  for (let from = 1; from < 601; from += 3) {
+    await first.client.publish('s/a', ['lost'], 0);
+    await first.publish(3, from);
+  }
+  await first.broker.close();
+  link.restore();
+  const second = await start();
+  await expect.poll(() => hub.accepted).toEqual(numbered(601));
+  await second.until({ lag: 0 });
+  expect(second.broker.clients.bridges()).toMatchObject([{ dropped: 200 }]);
+});
+
 test("a removed rule's backlog is counted in a topic for which a killed node stored no position", async () => {
   const { storage } = (await new World().host()).node;
   const { port } = await startOn(storage);

@@ -20,7 +20,7 @@ export class SimulatedPeer {
   connections = 0;
   readonly #clock;
   #hasSession = false;
-  #isSubscribed = false;
+  isSubscribed = false;
   #lastId = 0;
   #link;
 
@@ -52,7 +52,7 @@ export class SimulatedPeer {
 
   forgetSession() {
     this.cut();
-    this.#hasSession = this.#isSubscribed = false;
+    this.#hasSession = this.isSubscribed = false;
     this.#lastId = 0;
     this.unreleased.clear();
     return this.outbox.splice(0);
@@ -60,7 +60,7 @@ export class SimulatedPeer {
 
   /** @returns whether the bridge's session takes the message */
   publish(topic, payload, qos) {
-    if (!this.#isSubscribed) return false;
+    if (!this.isSubscribed) return false;
     this.outbox.push({ cmd: 'publish', topic, payload, qos, messageId: ++this.#lastId });
     if (this.#link.isConnected) this.#offer(this.outbox.at(-1));
     return true;
@@ -92,7 +92,7 @@ export class SimulatedPeer {
       this.#hasSession = true;
       for (const message of this.outbox) this.#offer(message);
     } else if (cmd === 'subscribe') {
-      this.#isSubscribed = true;
+      this.isSubscribed = true;
       this.#send({ cmd: 'suback', messageId, granted: packet.subscriptions.map(({ qos }) => qos) });
     } else if (cmd === 'pingreq') this.#send({ cmd: 'pingresp' });
     else if (cmd === 'pubrel')

@@ -118,10 +118,13 @@ async function simulate(seed) {
       ...peer.delivered.map((one) => one.split(' ')[1]),
       ...(await site.values('.bridge-dead.hub')),
     ]);
-    return sent.out.every(({ payload }) => ended.has(payload)) && isIdle();
+    return sent.out.every(({ payload }) => ended.has(payload)) && isIdle() && peer.isSubscribed;
   });
   const [dead, stored] = [await site.values('.bridge-dead.hub'), await site.values('in')];
+  const { received } = site.info();
   await site.close();
+  // a restart resets the counter, and the log also has the markers of transactions
+  if (plan.restarts.length === 0) expect.soft(received, about).toBe(stored.filter((one) => /^\d+$/.test(one)).length);
   const delivered = peer.delivered.map((one) => one.split(' ')[1]);
   const isMissing = ({ payload }) => !delivered.includes(payload) && !dead.includes(payload);
   expect.soft({ missing: sent.out.filter(isMissing), unreleased: [...peer.unreleased], isDone }, about).toEqual({

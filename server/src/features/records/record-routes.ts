@@ -1,5 +1,5 @@
 import { hasSchema, Schemas, shardOf } from '@robustmq/broker-common';
-import { intakeRefusal, priorityShardOf } from '@robustmq/broker-common/internal';
+import { appendWhenReady, intakeRefusal, priorityShardOf } from '@robustmq/broker-common/internal';
 import { Pace, type RecordToWrite, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
 import { encodeBatchPaced, mirrorRefusal } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyReply } from 'fastify';
@@ -128,9 +128,7 @@ async function append(context: AdminContext, topic: Topic, records: readonly Rec
   const shards = [...byShard].map(([index, batch]) => ({ shard: context.storage().shard(topic, index), batch }));
   return Promise.all(
     shards.map(async ({ shard, batch }) => {
-      const bytes = await encodeBatchPaced(batch, pace);
-      for (let ready = shard.ready(bytes.length); ready !== undefined; ready = shard.ready(bytes.length)) await ready;
-      const { base, next } = await shard.append([bytes]);
+      const { base, next } = await appendWhenReady(shard, await encodeBatchPaced(batch, pace));
       return { shard: shard.index, base, next };
     }),
   );

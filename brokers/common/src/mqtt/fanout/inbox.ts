@@ -27,6 +27,8 @@ export interface DeliverySink {
   readonly needsAck?: ((message: Message) => boolean) | undefined;
   /** Told of each message of QoS 0 that the sink misses, because it was away or too slow. */
   readonly onDropped?: ((name: string) => void) | undefined;
+  /** @internal By shard: the end of the messages that `onDropped` was told of, so that it is not told twice. */
+  readonly droppedTo?: WeakMap<Shard, number> | undefined;
 }
 
 /** The part of the live feed that an inbox uses. */

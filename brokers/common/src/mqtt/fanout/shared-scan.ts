@@ -396,6 +396,9 @@ export class SharedScan {
     if (behind === undefined) return; // the subscriber left during an earlier delivery
     const delivery = match.delivery(this.#tail, offset, message);
     if (delivery.qos === 0 && !inbox.sink.needsAck?.(message) && this.#shouldDrop(behind, offset, message)) {
+      const { droppedTo } = inbox.sink;
+      if (offset < (droppedTo?.get(this.#tail.shard) ?? 0)) return;
+      droppedTo?.set(this.#tail.shard, offset + 1);
       inbox.sink.onDropped?.(message.topic);
       return;
     }

@@ -1,8 +1,12 @@
 import { sleep, trustedTime } from '@robustmq/core';
 import { errorMessage } from '@robustmq/core/internal';
 import type { Publish } from '../../codec/packet/publish.ts';
+import { REASON } from '../../codec/reason-codes.ts';
 import { toMessage } from '../../session/message-packets.ts';
-import { type HoldOptions, NOT_AUTHORIZED } from './options.ts';
+import { reasonText } from '../client-codec.ts';
+import type { HoldOptions } from './options.ts';
+
+const NOT_AUTHORIZED = reasonText(REASON.notAuthorized);
 
 type Done = (packet: Publish, outcome: 'stored' | 'failed' | 'too_large') => void;
 

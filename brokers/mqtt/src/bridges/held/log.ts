@@ -1,10 +1,10 @@
 import { type Message, recordsAt, type ShardOffset } from '@robustmq/broker-common';
+import { appendWhenReady, lruSet } from '@robustmq/broker-common/internal';
 import { type BrokerContext, encodeBatch, type InternalTopic, type RecordToWrite, type Shard } from '@robustmq/core';
 import { heldTopicOf, Semaphore, splitBySize } from '@robustmq/core/internal';
 import type { MqttServices } from '../../services.ts';
 import type { StoredShardOffset } from '../../session/records.ts';
 import type { BridgeDeadLetters, Refused } from '../dead-letters.ts';
-import { setRecent } from '../recent.ts';
 import { MAX_WINDOW } from '../settings.ts';
 import { HeldQueues, type Settlement, SHARED_KEY } from './queues.ts';
 import { checksumOf, type HeldMessage, heldRecord, readRecord, settlementRecord } from './records.ts';
@@ -67,7 +67,7 @@ export class HeldLog {
       const fitting = entries.filter(({ bytes }) => bytes <= maxBytes);
       for (const part of splitBySize(fitting, Math.min(BATCH_BYTES, maxBytes), ({ bytes }) => bytes)) {
         const records = part.map(({ record }) => record);
-        if (records.length > 0) await this.#append(storage.shard(topic, 0), records);
+        if (records.length > 0) await appendWhenReady(storage.shard(topic, 0), encodeBatch(records));
       }
       await this.#catchUp();
       return entries.filter(({ bytes }) => bytes > maxBytes).map(({ refused }) => refused);
@@ -77,7 +77,8 @@ export class HeldLog {
   settle(settled: readonly Settlement[]): Promise<void> {
     return this.#lock.run(async () => {
       await this.#catchUp();
-      if (this.shard) await this.#append(this.shard, [settlementRecord(settled, this.#ctx.clock.wall())]);
+      const record = settlementRecord(settled, this.#ctx.clock.wall());
+      if (this.shard) await appendWhenReady(this.shard, encodeBatch([record]));
       await this.#catchUp();
     });
   }
@@ -113,12 +114,6 @@ export class HeldLog {
     return { refused, record, bytes: encodeBatch([record]).length };
   }
 
-  async #append(shard: Shard, records: readonly RecordToWrite[]): Promise<void> {
-    const batch = encodeBatch(records);
-    for (let credit = shard.ready(batch.length); credit !== undefined; credit = shard.ready(batch.length)) await credit;
-    await shard.append([batch]);
-  }
-
   async #catchUp(): Promise<void> {
     const { storage } = this.#ctx;
     // this moves the topic to a shared engine once the node has become a cluster
@@ -144,7 +139,7 @@ export class HeldLog {
 
   #index({ key, offset, message, source }: HeldMessage): void {
     this.queues.add(key, offset, message.retain ? checksumOf(message) : undefined);
-    if (message.qos === 2 && source !== undefined) setRecent(this.#sources, `${source}`, checksumOf(message));
+    if (message.qos === 2 && source !== undefined) lruSet(this.#sources, `${source}`, checksumOf(message));
   }
 
   async #read(from: number, to: number): Promise<{ records: ReturnType<typeof readRecord>[]; next: number }> {

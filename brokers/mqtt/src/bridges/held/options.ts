@@ -1,12 +1,8 @@
 import type { Clock, StorageAdapter } from '@robustmq/core';
-import { REASON } from '../../codec/reason-codes.ts';
-import { reasonText } from '../client-codec.ts';
 import type { BridgeCounters } from '../counters.ts';
 import type { BridgeDeadLetters } from '../dead-letters.ts';
 import type { LocalClient } from '../local-client.ts';
 import type { HeldLog } from './log.ts';
-
-export const NOT_AUTHORIZED: string = reasonText(REASON.notAuthorized);
 
 /** What one connection needs to hold messages and to retry them. */
 export interface HoldOptions {

@@ -4,6 +4,7 @@ import { Condition, errorMessage } from '@robustmq/core/internal';
 import type { Publish } from '../../codec/packet/publish.ts';
 import { toPublish } from '../../session/message-packets.ts';
 import { shardAt } from '../../session/persistent-session.ts';
+import { type NameAnswer, type OutgoingMessage, textOf } from '../outgoing/message.ts';
 import type { HoldOptions } from './options.ts';
 import type { HeldQueue } from './queues.ts';
 import type { HeldMessage } from './records.ts';
@@ -20,13 +21,6 @@ export interface RetryEvents {
   queuesChanged(): void;
   /** False if the next connection would exchange the retained messages again. */
   isCheapToReconnect(): boolean;
-}
-
-interface Outcome {
-  /** The message was accepted or given up. Otherwise it stays held. */
-  readonly isSettled: boolean;
-  /** What the attempt says about its name, if anything: `accepted`, `unknown`, or why it is refused. */
-  readonly answer: string | undefined;
 }
 
 /**
@@ -82,7 +76,7 @@ export class HeldRetries {
   }
 
   /** Ends an attempt. Calls `free` once that is stored, which is at once if the message stays held. */
-  end(packetId: number, { isSettled, answer }: Outcome, free: () => void): void {
+  end({ original: { packetId }, state }: OutgoingMessage, answer: NameAnswer, free: () => void): void {
     const { local, signal } = this.#options;
     const one = local.retried.get(packetId);
     if (one === undefined) return;
@@ -92,7 +86,7 @@ export class HeldRetries {
       local.retried.delete(packetId);
       this.#answered.notifyAll();
     };
-    if (isSettled) void this.#store(one).then(() => signal.aborted || ended());
+    if (state !== 'holding') void this.#store(one).then(() => signal.aborted || ended());
     else ended();
   }
 
@@ -192,14 +186,14 @@ export class HeldRetries {
     await this.#answered.until(() => !packets.some(({ packetId }) => local.retried.has(packetId)));
   }
 
-  #note(one: HeldMessage, answer: Outcome['answer']): void {
+  #note(one: HeldMessage, answer: NameAnswer): void {
     const { clock, held, retryMs, maxRetryMs } = this.#options;
     const queue = held.queues.holding(one.key, one.offset);
     if (queue === undefined || answer === undefined || this.isBlocked(one)) return;
     const delayMs = typeof queue.answer === 'object' ? Math.min(2 * queue.answer.delayMs, maxRetryMs) : retryMs;
     const retryAt = clock.monotonic() + Math.max(delayMs, held.queues.size * RETRY_MS_PER_NAME);
-    const refusal = answer === 'unknown' ? undefined : { at: trustedTime(clock), why: answer, delayMs, retryAt };
-    queue.answer = answer === 'accepted' ? answer : refusal;
+    if (answer === 'accepted' || answer === 'unknown') queue.answer = answer === 'accepted' ? answer : undefined;
+    else queue.answer = { at: trustedTime(clock), why: textOf(answer), delayMs, retryAt };
   }
 
   /** Resolves when the settlement is durable, or the connection has ended. */

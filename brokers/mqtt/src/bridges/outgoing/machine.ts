@@ -10,21 +10,13 @@ import { REASON } from '../../codec/reason-codes.ts';
 import { FAILURE } from '../../session/session.ts';
 import { EMPTY_PUBLISH } from '../client-codec.ts';
 import { MAX_WINDOW } from '../settings.ts';
-import type { OutgoingMessage, Refusal } from './message.ts';
-import { Refusals, SMALL_BYTES } from './refusals.ts';
+import { isBeingProven, isSuspect, type OutgoingMessage, type Refusal } from './message.ts';
+import { type Ending, Refusals } from './refusals.ts';
 
 /** The first delay before a message is tried again. */
 export const RETRY_MS = 1000;
-/** A message of QoS 0, or one that was not authorized, may be the cause if the connection ends within this time. */
-const BLAME_MS = 2000;
 /** The link must answer these just before a suspect is sent. One that fails by itself breaks at them too. */
 const PINGS = 16;
-/** A link that lasts this long has not broken at a message: the other broker has left that unanswered. */
-const MAX_EXPOSURE_MS = 60_000;
-/** With more suspects than this, the other broker probably fails on everything, and needs no quick reconnects. */
-const MAX_QUICK_SUSPECTS = 4;
-/** A message may test an earlier one only this soon after its strike. Later, the other broker may have recovered. */
-const TEST_WITHIN_MS = 30_000;
 /** How long an accepted message shows that its name is permitted. */
 const PERMIT_MS = 5000;
 /** A name without a permit costs a round trip. Up to this many waiting names keep their order all the same. */
@@ -55,17 +47,6 @@ export interface OutgoingPort {
   end(message: OutgoingMessage, needsRelease: boolean): void;
 }
 
-/** What the end of a connection means for the next. */
-export interface Ending {
-  /** A message came closer to its verdict. */
-  readonly hasProgressed?: boolean;
-  /** The other broker ends the connection for a name that is held. */
-  readonly isDenial?: boolean;
-  /** The message at which it ended. If `isUrgent`, the next connection does not wait the usual delay. */
-  readonly suspect?: Publish;
-  readonly isUrgent?: boolean;
-}
-
 export class Outgoing {
   readonly refusals: Refusals;
   readonly #messages = new Map<number, OutgoingMessage>();
@@ -81,13 +62,8 @@ export class Outgoing {
   #proof: { readonly message: OutgoingMessage; pings: number } | undefined;
   /** After a connection was lost with messages in flight, the window grows from 1. A culprit thus ends up alone. */
   #slowWindow = Infinity;
-  /** This message may overtake one that ends connections, to test whether the other broker accepts any. */
-  #test: { readonly message: OutgoingMessage; readonly until: number } | undefined;
   /** Whether it knows every message that the local session has sent. */
   #hasHistory = false;
-  #sentQos0At = -Infinity;
-  /** The latest answer, if it was "not authorized". */
-  #denial: { readonly at: number; readonly isRetry: boolean } | undefined;
 
   constructor(dropRefusedAfterMs?: number) {
     this.refusals = new Refusals(dropRefusedAfterMs);
@@ -127,8 +103,6 @@ export class Outgoing {
     this.#line = [];
     this.#inFlight.clear();
     this.#proof = undefined;
-    this.#sentQos0At = -Infinity;
-    this.#denial = undefined;
     // another node or an earlier process may have sent them
     for (const packetId of this.#hasHistory ? [] : packetIds) this.#placeholder(packetId).isInDoubt = true;
     this.#hasHistory = true;
@@ -186,7 +160,7 @@ export class Outgoing {
     const message = this.#messages.get(packetId);
     if (message?.state !== 'sent') return;
     const isDenied = reason === REASON.notAuthorized;
-    this.#denial = isDenied ? { at: now, isRetry: message.isHeld || message.mustBeResent === true } : undefined;
+    this.refusals.answered(message, isDenied, this.#messages.values(), now);
     for (const other of isDenied && message.isInDoubt ? this.#line : [])
       other.mustBeResent ||= other.isInDoubt && other.packet.qos === 2 && other.packet.topic === message.packet.topic;
     message.mustBeResent = false;
@@ -194,7 +168,6 @@ export class Outgoing {
     lruSet(this.#permits, message.packet.topic, isPermitted ? now + PERMIT_MS : 0, MAX_WINDOW);
     this.#inFlight.delete(message);
     this.#slowWindow++;
-    if (message.strikes > 0) this.refusals.acquit(this.#messages.values(), now);
     if (reason >= FAILURE) this.#refused(message, reason, now);
     else {
       this.refusals.accepted(message.packet);
@@ -224,38 +197,12 @@ export class Outgoing {
   /** `local`: the cause is unrelated to any message. */
   closed(cause: 'peer' | 'denied' | 'local', now: number): Ending {
     const sent = [...this.#inFlight].filter(({ state }) => state === 'sent');
-    const test = this.#test?.message;
-    this.#test = undefined;
     for (const message of this.#inFlight) message.isInDoubt = true;
     this.#hasHistory = cause !== 'local';
     if (sent.length > 0) this.#slowWindow = 1;
     for (const { packet } of this.#line) if (packet.qos === 0) this.#port?.dropped(packet);
-    // mosquitto 2.0.11 closes the connection after it has refused a message. Retries have their own pauses.
-    if (cause !== 'local' && this.#denial !== undefined && now - this.#denial.at < BLAME_MS)
-      return { hasProgressed: true, isDenial: true, isUrgent: this.#denial.isRetry };
-    if (cause !== 'local' && now - this.#sentQos0At < BLAME_MS) this.refusals.closedOnQos0(now);
-    const isDenial = cause === 'denied';
-    if (sent.length === 0 && !isDenial) this.refusals.acquit(this.#messages.values(), now);
-    const [message] = sent;
-    if (cause === 'local' || message === undefined || this.#inFlight.size > 1) return { isDenial };
-    message.exposureMs = now - message.at > MAX_EXPOSURE_MS ? 0 : now - message.at;
-    const { packet: suspect, finding: before } = message;
-    const verdict = this.refusals.refused(message, isDenial ? REASON.notAuthorized : 'closed', this.#all(), now);
-    const isPaced =
-      verdict === 'hold' || (verdict === 'dead-letter' && message.isHeld && !this.refusals.isTooLarge(suspect));
-    if (verdict !== 'retry') return { hasProgressed: true, isDenial: isPaced, isUrgent: !isPaced, suspect };
-    if (message === test) return { suspect };
-    // the next message in order, unless that ends connections too, or is as large as one that has failed
-    const later = this.#line.filter(({ packet }) => packet.topic === suspect.topic && packet.qos > 0);
-    const failed = later.flatMap(({ strikes, packet }) => (strikes > 0 ? packet.payload.length : []));
-    const limit = Math.min(this.refusals.bytes.blamed, ...failed.filter((bytes) => bytes > SMALL_BYTES));
-    const rank = (one: OutgoingMessage): number => (one.finding ? one.strikes : +(one.packet.payload.length >= limit));
-    const [next] = later.sort((a, b) => rank(a) - rank(b));
-    if (next && message.finding === 'closing' && message.proofs === 0)
-      this.#test = { message: next, until: now + TEST_WITHIN_MS };
-    const hasProgressed = before === undefined || isBeingProven(message);
-    const isQuick = hasProgressed && isSuspect(message) && this.#all().filter(isSuspect).length <= MAX_QUICK_SUSPECTS;
-    return { hasProgressed, isUrgent: isQuick || this.#test !== undefined, suspect };
+    const isAlone = this.#inFlight.size === 1;
+    return this.refusals.closed(cause, { sent, isAlone, line: this.#line, all: this.#all() }, now);
   }
 
   /** The message with this id, or a substitute if only the id is known. */
@@ -318,7 +265,7 @@ export class Outgoing {
     let blocked: Set<string> | undefined;
     for (const message of this.#line) {
       const { state, packet } = message;
-      if (message === this.#test?.message && now < this.#test.until) return message;
+      if (this.refusals.isTest(message, now)) return message;
       if (packet.qos > 0 && blocked?.has(keyOf(message))) continue;
       if (blocksName(message) || this.#waitsForHeld(message, port))
         blocked = (blocked ?? new Set()).add(keyOf(message));
@@ -347,7 +294,7 @@ export class Outgoing {
 
   /** A message that may have ended a connection goes alone, so that the next end can be attributed. */
   #maySend(message: OutgoingMessage, port: OutgoingPort): boolean {
-    const goesAlone = (one: OutgoingMessage): boolean => one.strikes > 0 || one === this.#test?.message;
+    const goesAlone = (one: OutgoingMessage): boolean => one.strikes > 0 || this.refusals.isTest(one);
     const { oldest } = this;
     if (oldest !== undefined) {
       const hasRoom = this.#inFlight.size < Math.min(port.window, this.#slowWindow) && !goesAlone(message);
@@ -367,7 +314,7 @@ export class Outgoing {
     port.publish(packet.retain && message.isSuperseded ? { ...packet, retain: false } : packet);
     if (packet.qos > 0) this.#inFlight.add(message);
     else this.#passed(message);
-    if (packet.qos === 0) this.#sentQos0At = now;
+    if (packet.qos === 0) this.refusals.sentQos0At = now;
   }
 
   /** Tells the earlier messages with its name that this one has overtaken them. */
@@ -405,16 +352,7 @@ function newMessage(packet: Publish): OutgoingMessage {
   return { state: 'queued', original: packet, packet, isHeld: false, isInDoubt: false, ...counts };
 }
 
-/** Any message can be in flight when a link breaks, so one strike says little. */
-function isSuspect({ strikes }: OutgoingMessage): boolean {
-  return strikes > 1;
-}
-
 /** Later messages overtake one that the other broker has refused, but not one that the link may have failed. */
 function blocksName(message: OutgoingMessage): boolean {
   return message.state === 'retrying' && isSuspect(message) && message.finding !== 'blamed';
-}
-
-function isBeingProven({ finding, proofs }: OutgoingMessage): boolean {
-  return finding === 'closing' && proofs > 0;
 }

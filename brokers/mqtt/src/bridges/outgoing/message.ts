@@ -1,4 +1,5 @@
 import type { Publish } from '../../codec/packet/publish.ts';
+import { reasonText } from '../client-codec.ts';
 
 /**
  * - `queued`: it is sent in its turn.
@@ -12,6 +13,9 @@ export type State = 'queued' | 'sent' | 'releasing' | 'retrying' | 'holding' | '
 
 /** A reason code, or `closed` if the connection ended while only this message was in flight. */
 export type Refusal = number | 'closed';
+
+/** What an attempt at a held message says about its name, if anything. */
+export type NameAnswer = 'accepted' | 'unknown' | Refusal | undefined;
 
 export type Verdict = 'retry' | 'hold' | 'dead-letter';
 
@@ -47,4 +51,17 @@ export interface OutgoingMessage {
   hasNamePassed?: boolean;
   /** When it was sent, or when it is due again. */
   at: number;
+}
+
+export function textOf(refusal: Refusal): string {
+  return refusal === 'closed' ? 'the other broker closes the connection or does not answer' : reasonText(refusal);
+}
+
+/** Any message can be in flight when a link breaks, so one strike says little. */
+export function isSuspect({ strikes }: OutgoingMessage): boolean {
+  return strikes > 1;
+}
+
+export function isBeingProven({ finding, proofs }: OutgoingMessage): boolean {
+  return finding === 'closing' && proofs > 0;
 }

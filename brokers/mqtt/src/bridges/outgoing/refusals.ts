@@ -1,15 +1,33 @@
+import { lruSet } from '@robustmq/broker-common/internal';
 import type { Publish } from '../../codec/packet/publish.ts';
 import { REASON } from '../../codec/reason-codes.ts';
-import { setRecent } from '../recent.ts';
 import { MAX_WINDOW } from '../settings.ts';
-import type { OutgoingMessage, Refusal, Verdict } from './message.ts';
+import {
+  isBeingProven,
+  isSuspect,
+  type NameAnswer,
+  type OutgoingMessage,
+  type Refusal,
+  type Verdict,
+} from './message.ts';
 
 /**
  * The strikes after which a message, and not the link, is taken to end connections. It is `known` if others pass while
  * it fails, and one with its name or size was blamed. A link is `doubtful` if a message passed at its third attempt.
  */
 const STRIKES = { usual: 16, known: 3, doubtful: 128 };
-export const SMALL_BYTES = 255; // no broker's size limit is this low
+/** The delay before the next attempt at a suspect. On a doubtful link time may help, as it does under a rate limit. */
+const QUICK_MS = { usual: 50, doubtful: 400 };
+/** With more suspects than this, the other broker probably fails on everything, and needs no quick reconnects. */
+const MAX_QUICK_SUSPECTS = 4;
+/** A message of QoS 0, or one that was not authorized, may be the cause if the connection ends within this time. */
+const BLAME_MS = 2000;
+/** A link that lasts this long has not broken at a message: the other broker has left that unanswered. */
+const MAX_EXPOSURE_MS = 60_000;
+/** A message may test an earlier one only this soon after its strike. Later, the other broker may have recovered. */
+const TEST_WITHIN_MS = 30_000;
+const SMALL_BYTES = 255; // no broker's size limit is this low
+/** How long a link stays doubtful, and a size stays blamed while no connection ends. */
 const DOUBT_MS = 600_000;
 /** The strikes that it takes to blame a message, once another has shown that the other broker works. */
 const PROOFS = 3;
@@ -20,27 +38,53 @@ const NAME_TIMEOUT_MS = 60_000;
 const ABOUT_PAYLOAD: readonly Refusal[] = [REASON.payloadFormatInvalid, REASON.packetTooLarge];
 const ABOUT_NAME: readonly Refusal[] = [REASON.topicNameInvalid, REASON.retainNotSupported, REASON.qosNotSupported];
 
+/** What the end of a connection means for the next. */
+export interface Ending {
+  /** A message came closer to its verdict. */
+  readonly hasProgressed?: boolean;
+  /** The other broker ends the connection for a name that is held. */
+  readonly isDenial?: boolean;
+  /** The message at which it ended. */
+  readonly suspect?: Publish;
+  /** Replaces the usual delay before the next connection. */
+  readonly delayMs?: number | undefined;
+}
+
+/** The messages when a connection ends: those without an answer, those that wait to be sent, and all. */
+type Window = Record<'sent' | 'line' | 'all', readonly OutgoingMessage[]> & { readonly isAlone: boolean };
+
 /** Decides what becomes of a message that the other broker does not accept. It does no I/O. */
 export class Refusals {
+  sentQos0At: number = -Infinity;
   readonly #limitMs: number | undefined;
   /** The number of blamed messages of each name, since the other broker last accepted one of it. */
   readonly #names = new Map<string, number>();
   /** The largest payload that was accepted since the link last failed, and the smallest larger one that was blamed. */
-  readonly bytes: { accepted: number; blamed: number } = { accepted: SMALL_BYTES, blamed: Infinity };
-  #doubtsLinkUntil = Number.NEGATIVE_INFINITY;
+  readonly #bytes = { accepted: SMALL_BYTES, blamed: Infinity };
+  #doubtsLinkUntil = -Infinity;
+  #struckAt = -Infinity;
   #accepted = 0;
-  #closedOnQos0At = Number.NEGATIVE_INFINITY;
-  #raisesQos0Until = Number.NEGATIVE_INFINITY;
+  /** This message may overtake one that ends connections, to test whether the other broker accepts any. */
+  #test: { readonly message: OutgoingMessage; readonly until: number } | undefined;
+  /** The latest answer, if it was "not authorized". */
+  #denial: { readonly at: number; readonly isRetry: boolean } | undefined;
+  #closedOnQos0At = -Infinity;
+  #raisesQos0Until = -Infinity;
 
   /** `limitMs`, if set, replaces the rules for all refusals that are not about the payload. */
   constructor(limitMs?: number) {
     this.#limitMs = limitMs;
   }
 
+  answered(message: OutgoingMessage, isDenied: boolean, all: Iterable<OutgoingMessage>, now: number): void {
+    this.#denial = isDenied ? { at: now, isRetry: message.isHeld || message.mustBeResent === true } : undefined;
+    if (message.strikes > 0) this.#acquit(all, now);
+  }
+
   accepted({ topic, payload }: Publish): void {
     this.#accepted++;
-    this.bytes.accepted = Math.max(this.bytes.accepted, payload.length);
-    if (payload.length >= this.bytes.blamed) this.bytes.blamed = Infinity;
+    this.#bytes.accepted = Math.max(this.#bytes.accepted, payload.length);
+    if (payload.length >= this.#bytes.blamed) this.#bytes.blamed = Infinity;
     if (this.#names.size > 0) this.#names.delete(topic);
   }
 
@@ -53,8 +97,40 @@ export class Refusals {
     return verdict;
   }
 
-  isTooLarge({ payload }: Publish): boolean {
-    return payload.length >= this.bytes.blamed;
+  /** `local`: the cause is unrelated to any message. */
+  closed(cause: 'peer' | 'denied' | 'local', { sent, isAlone, line, all }: Window, now: number): Ending {
+    const [test, denial, { sentQos0At }] = [this.#test?.message, this.#denial, this];
+    [this.#test, this.#denial, this.sentQos0At] = [undefined, undefined, -Infinity];
+    // mosquitto 2.0.11 closes the connection after it has refused a message. Retries have their own pauses.
+    if (cause !== 'local' && denial !== undefined && now - denial.at < BLAME_MS)
+      return { hasProgressed: true, isDenial: true, delayMs: denial.isRetry ? QUICK_MS.usual : undefined };
+    if (cause !== 'local' && now - sentQos0At < BLAME_MS) this.#closedOnQos0(now);
+    const [isDenial, [message]] = [cause === 'denied', sent];
+    if (message === undefined && !isDenial) this.#acquit(all, now);
+    if (cause === 'local' || message === undefined || !isAlone) return { isDenial };
+    const { packet: suspect, finding: before } = message;
+    const verdict = this.refused(message, isDenial ? REASON.notAuthorized : 'closed', all, now);
+    if (verdict === 'hold' || (verdict === 'dead-letter' && message.isHeld && !this.#isTooLarge(suspect)))
+      return { hasProgressed: true, isDenial: true, suspect };
+    if (verdict === 'dead-letter') return { hasProgressed: true, delayMs: QUICK_MS.usual, suspect };
+    if (message === test) return { suspect };
+    if (message.finding === 'closing' && message.proofs === 0) this.#chooseTest(suspect.topic, line, now);
+    const hasProgressed = before === undefined || isBeingProven(message);
+    const isQuick = hasProgressed && isSuspect(message) && all.filter(isSuspect).length <= MAX_QUICK_SUSPECTS;
+    const quickMs = QUICK_MS[now < this.#doubtsLinkUntil ? 'doubtful' : 'usual'];
+    return { hasProgressed, delayMs: isQuick || this.#test !== undefined ? quickMs : undefined, suspect };
+  }
+
+  /** With `now`, only while it may overtake. */
+  isTest(message: OutgoingMessage, now = 0): boolean {
+    return message === this.#test?.message && now < this.#test.until;
+  }
+
+  aboutName({ state, refusal, packet }: OutgoingMessage): NameAnswer {
+    const isClosing = refusal?.answer === 'closed';
+    // the other broker may end connections at every name
+    if (state === 'holding') return isClosing ? 'unknown' : refusal?.answer;
+    return isClosing && !this.#isTooLarge(packet) ? 'closed' : 'accepted';
   }
 
   /** Whether another message was accepted since this one was last refused. */
@@ -62,9 +138,28 @@ export class Refusals {
     return refusal !== undefined && refusal.accepted < this.#accepted;
   }
 
+  /** Whether a message of QoS 0 with this name is to be sent with QoS 1. */
+  needsAck(name: () => string, now: number): boolean {
+    return now < this.#raisesQos0Until || (this.#names.size > 0 && this.#names.has(name()));
+  }
+
+  #isTooLarge({ payload }: Publish): boolean {
+    return payload.length >= this.#bytes.blamed;
+  }
+
+  /** The next message in order, unless that ends connections too, or is as large as one that has failed. */
+  #chooseTest(name: string, line: readonly OutgoingMessage[], now: number): void {
+    const later = line.filter(({ packet }) => packet.topic === name && packet.qos > 0);
+    const failed = later.flatMap(({ strikes, packet }) => (strikes > 0 ? packet.payload.length : []));
+    const limit = Math.min(this.#bytes.blamed, ...failed.filter((bytes) => bytes > SMALL_BYTES));
+    const rank = (one: OutgoingMessage): number => (one.finding ? one.strikes : +(one.packet.payload.length >= limit));
+    const [message] = later.sort((a, b) => rank(a) - rank(b));
+    this.#test = message && { message, until: now + TEST_WITHIN_MS };
+  }
+
   /** The link has failed by itself, or the other broker has recovered, so the strikes so far prove nothing. */
-  acquit(all: Iterable<OutgoingMessage>, now: number): void {
-    this.bytes.accepted = SMALL_BYTES;
+  #acquit(all: Iterable<OutgoingMessage>, now: number): void {
+    this.#bytes.accepted = SMALL_BYTES;
     for (const message of all) {
       if (message.refusal?.answer !== 'closed' || message.refusal.verdict !== 'retry') continue;
       if (message.strikes > 1 && message.state === 'sent') this.#doubtsLinkUntil = now + DOUBT_MS;
@@ -73,27 +168,25 @@ export class Refusals {
   }
 
   /** A connection ended just after a message of QoS 0. If that recurs, only acknowledgements can identify the cause. */
-  closedOnQos0(now: number): void {
+  #closedOnQos0(now: number): void {
     if (now - this.#closedOnQos0At < NAME_TIMEOUT_MS) this.#raisesQos0Until = now + NAME_TIMEOUT_MS;
     this.#closedOnQos0At = now;
   }
 
-  /** Whether a message of QoS 0 with this name is to be sent with QoS 1. */
-  needsAck(name: () => string, now: number): boolean {
-    return now < this.#raisesQos0Until || (this.#names.size > 0 && this.#names.has(name()));
-  }
-
   #strike(message: OutgoingMessage, now: number): void {
     const { topic, payload } = message.packet;
-    const isLarge = payload.length > this.bytes.accepted;
+    if (now - this.#struckAt > DOUBT_MS) this.#bytes.blamed = Infinity;
+    this.#struckAt = now;
+    message.exposureMs = now - message.at > MAX_EXPOSURE_MS ? 0 : now - message.at;
+    const isLarge = payload.length > this.#bytes.accepted;
     if (this.isOvertaken(message) || (message.finding && message.proofs > 0)) message.proofs++;
-    const isKnown = message.proofs > 0 && (this.isTooLarge(message.packet) || (!isLarge && this.#names.has(topic)));
+    const isKnown = message.proofs > 0 && (this.#isTooLarge(message.packet) || (!isLarge && this.#names.has(topic)));
     const needed = STRIKES[now < this.#doubtsLinkUntil ? 'doubtful' : isKnown ? 'known' : 'usual'];
     if (++message.strikes < needed || message.finding === 'blamed') return;
     message.finding = isKnown || message.proofs >= PROOFS ? 'blamed' : 'closing';
     if (message.finding !== 'blamed') return;
-    if (isLarge) this.bytes.blamed = Math.min(this.bytes.blamed, payload.length);
-    else setRecent(this.#names, topic, (this.#names.get(topic) ?? 0) + 1);
+    if (isLarge) this.#bytes.blamed = Math.min(this.#bytes.blamed, payload.length);
+    else lruSet(this.#names, topic, (this.#names.get(topic) ?? 0) + 1);
   }
 
   #decide(message: OutgoingMessage, answer: Refusal, all: readonly OutgoingMessage[], now: number): Verdict {
@@ -107,7 +200,7 @@ export class Refusals {
     const [isLate, isOvertaken] = [forMs >= NAME_TIMEOUT_MS, this.isOvertaken(message)];
     if (answer === 'closed') {
       const ofName = all.filter((other) => other.packet.topic === topic);
-      const large = ofName.filter((other) => this.isTooLarge(other.packet));
+      const large = ofName.filter((other) => this.#isTooLarge(other.packet));
       // holding its name frees the window, and spaces the attempts, each of which interrupts all names
       const isInTheWay = finding === 'closing' ? all.length >= CROWD && isLate : large.length >= CROWD;
       if (!isHeld && (isInTheWay || (this.#names.get(topic) ?? 0) > 2)) return 'hold';
