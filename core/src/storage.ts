@@ -393,7 +393,8 @@ class NodeStorage implements InternalStorage {
 
   mappedShards(name: string): number | undefined {
     const rows = [...(this.#environment.cluster?.nodes() ?? [])].filter(([, { state }]) => state !== 'removed');
-    return rows.flatMap(([, row]) => row.mappedTopics?.find(([topic]) => topic === name)?.[1] ?? [])[0];
+    const counts = rows.flatMap(([, row]) => row.mappedTopics?.find(([topic]) => topic === name)?.[1] ?? []);
+    return counts.length === 0 ? undefined : Math.max(...counts);
   }
 
   watch(signal: AbortSignal): AsyncGenerator<TopicEvent> {

@@ -100,6 +100,7 @@ export { validateRecord } from './state/target.ts';
 export { VALUE_CODEC, valueService } from './state/values.ts';
 export {
   configurationOf,
+  DERIVED_PREFIX,
   isReservedTopic,
   reserveTopics,
 } from './topics/configured-topics.ts';

@@ -84,6 +84,11 @@ export function getTopicHold({ annotations }: Pick<Topic, 'annotations'>): Topic
   return text === undefined ? undefined : JSON.parse(text);
 }
 
+/** An AMQP stream holds records by a retention, and not by its readers' positions. */
+export function isStreamTopic(topic: Pick<Topic, 'annotations'>): boolean {
+  return getTopicHold(topic)?.retention !== undefined;
+}
+
 /** Returns the annotations that set a hold, or that release it if `hold` is undefined. */
 export function holdAnnotations(hold: TopicHold | undefined): Readonly<Record<string, string | null>> {
   return { [ANNOTATION]: hold === undefined ? null : JSON.stringify(hold) };

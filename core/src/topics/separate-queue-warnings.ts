@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Cluster } from '../cluster/cluster.ts';
 import { supports } from '../cluster/features.ts';
 import type { Notice } from '../storage-options.ts';
-import { getTopicHold } from './hold.ts';
+import { getTopicHold, isStreamTopic } from './hold.ts';
 import { listOfTopics } from './policy-risks.ts';
 import { queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from './separate-queues.ts';
 import { defaultsOf, globMatches, ruleOf } from './settings.ts';
@@ -48,7 +48,7 @@ export function separateQueueWarnings(table: TopicTable, cluster: Cluster | unde
 function streamWarnings(table: TopicTable, cluster: Cluster | undefined): Notice[] {
   const older = [...(cluster?.nodes() ?? [])].find(([, row]) => row.state === 'up' && !supports(row, 'stream-shards'));
   const streams = [...(older === undefined ? [] : table.rows())]
-    .filter(({ name, shards }) => shards > 1 && getTopicHold(table.get(name)?.topic ?? {})?.retention !== undefined)
+    .filter(({ name, shards }) => shards > 1 && isStreamTopic(table.get(name)?.topic ?? {}))
     .map(({ name }) => name);
   const detail = `it runs an older release, whose AMQP consumers get only shard 0 of these streams: ${listOfTopics(streams)}`;
   return streams.length === 0 ? [] : [{ code: 'STREAM_SHARDS_MISSED', where: `node ${older?.[0]}`, detail }];

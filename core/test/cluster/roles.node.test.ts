@@ -29,6 +29,15 @@ it('a cluster that is larger than maxNodes serves, with a warning', async () => 
   expect(storage.status().ready).toBe(true);
 });
 
+it("the highest count applies if the nodes' MQTT mappings disagree about a topic's shards", async () => {
+  const { storage } = await nodes.start(1);
+  await storage.announce([], new Map([['sensors', 2]]));
+  const other = await nodes.start(2);
+  await other.storage.announce([], new Map(Object.entries({ sensors: 6, other: 0 })));
+  await expect.poll(() => storage.mappedShards('other'), POLL_OPTIONS).toBe(0);
+  expect([storage.mappedShards('sensors'), storage.mappedShards('unmapped')]).toEqual([6, undefined]);
+});
+
 describe('Roles and zones', () => {
   it('are listed for every node, including stopped ones', async () => {
     const { storage } = await nodes.start(1);

@@ -2,6 +2,7 @@
  * Converts RabbitMQ permissions to access rules for translated-permissions.ts. Access rules support only names and
  * prefixes. A generated rule matches no name that the pattern does not match, and none in another vhost.
  */
+import { DERIVED_PREFIX } from '@robustmq/broker-common/internal';
 import type { AccessRule, RuleOperation } from '@robustmq/core';
 import type { QueueStore } from '../model/stored-queue.ts';
 import { DEFAULT_HOST } from '../topology/catalog.ts';
@@ -18,8 +19,6 @@ const OPERATIONS: Readonly<Record<Right, readonly RuleOperation[]>> = {
 };
 
 const MAX_ALTERNATIVES = 50;
-/** Prefix of the topics of all queues, except those with a plain name in `/`. */
-const DERIVED_PREFIX = 'amqp-';
 
 const MATCHES_NOTHING = /^(\^\$)?$/;
 const MATCHES_EVERYTHING = /^\^?\.[*+]\$?$/;

@@ -7,6 +7,7 @@ import {
   CREATED_FOR_ANNOTATION,
   configurationOf,
   DELETED_QUEUE,
+  DERIVED_PREFIX,
   FOLLOWS_ANNOTATION,
   holdsEarlyDeadLetters,
   LEAVES_QUEUE_ANNOTATION,
@@ -80,7 +81,7 @@ export function retentionOf({ type, maxAgeMs, maxBytes }: QueueRules): TopicSett
 export async function wouldRestrict(storage: StorageAdapter, topic: Topic, rules: QueueRules): Promise<boolean> {
   const creator = topic.annotations?.[CREATED_FOR_ANNOTATION];
   const isKept = creator === DELETED_QUEUE && configurationOf(storage, topic.name, topic.annotations).isShared;
-  const isShared = (creator === SHARED_TOPIC || isKept) && !topic.name.startsWith('amqp-');
+  const isShared = (creator === SHARED_TOPIC || isKept) && !topic.name.startsWith(DERIVED_PREFIX);
   // the topic was created for this queue, by a dead letter or by another client that is declaring it
   if ((creator !== undefined && !isShared) || holdsEarlyDeadLetters(topic)) return false;
   const mayHold = isShared || (followsTopic(storage, topic, rules) && !hasLimits(rules));

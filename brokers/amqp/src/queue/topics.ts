@@ -6,6 +6,7 @@ import {
   CREATED_FOR_ANNOTATION,
   configurationOf,
   createTopicFor,
+  DERIVED_PREFIX,
   endsWithQueue,
   holdsEarlyDeadLetters,
   intakeRefusal,
@@ -52,8 +53,6 @@ import {
   reuse,
 } from './topic-claim.ts';
 
-/** Prefix of derived topic names. No other queue's topic starts with it. */
-const DERIVED_PREFIX = 'amqp-';
 const MIN_SEGMENT_BYTES = 1024 * 1024;
 
 export function topicNameOf(vhost: string, queue: string): string {
@@ -201,13 +200,14 @@ async function adopt(shared: QueueServices, topic: Topic, spec: QueueSpec): Prom
 function overridesOf({ storage, keepAcknowledgedMs }: QueueServices, name: string, spec: QueueSpec): TopicOverrides {
   const { identity, rules } = spec;
   const annotations = identity.separateTopic === undefined ? {} : { [QUEUE_NAME_ANNOTATION]: identity.name };
-  const { rule, isMapped, isShared, hasRetention, shards = 1 } = configurationOf(storage, name, annotations);
+  const configured = configurationOf(storage, name, annotations);
+  const { rule, isMapped, isShared, sharesTemporary, hasRetention, shards = 1 } = configured;
   const given = {
     ...(rules.maxPriority >= shards && { shards: rules.maxPriority + 1 }),
     ...(rules.segmentBytes < NEVER && { segment: { bytes: Math.max(rules.segmentBytes, MIN_SEGMENT_BYTES) } }),
   };
   if (isMapped) return given;
-  const isOwn = (isTemporary(spec) && /[*?]/.test(rule?.match ?? '')) || (rules.type === 'stream' && !hasRetention);
+  const isOwn = (isTemporary(spec) && !sharesTemporary) || (rules.type === 'stream' && !hasRetention);
   // the annotation lets those who may declare the queue use its topic
   if (isShared && !isOwn) return { ...given, annotations: { ...annotations, [CREATED_FOR_ANNOTATION]: SHARED_TOPIC } };
   // the queue's hold and its trimming work with any retention, so a rule keeps its own

@@ -5,6 +5,7 @@ import {
   AmqpPermissions,
   type AmqpResource,
   type AmqpTarget,
+  DERIVED_PREFIX,
   Grants,
   storedPrincipal,
 } from '@robustmq/broker-common/internal';
@@ -21,8 +22,6 @@ export type Subject = Kind | 'routed-queue';
 
 /** A placeholder for any name that no rule mentions. */
 const ANY_NAME = '_any_';
-/** Prefix of the topics of all queues, except those with a plain name in `/`. */
-const DERIVED_PREFIX = 'amqp-';
 /**
  * The operations that count as a permission in a virtual host. `describe` is left out because other permissions imply
  * it even where they are denied; it counts only if a rule names it.

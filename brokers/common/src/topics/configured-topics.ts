@@ -3,7 +3,7 @@ import type { StorageAdapter, TopicOverrides, TopicRule } from '@robustmq/core';
 import { type InternalStorage, servicesOf } from '@robustmq/core/internal';
 
 /** The prefix of the topic names that the AMQP broker derives from a virtual host and a queue. */
-const DERIVED_PREFIX = 'amqp-';
+export const DERIVED_PREFIX = 'amqp-';
 
 /** The topics that MQTT is configured to use, each with the shards that its mappings ask for, or 0. */
 class MappedTopics extends Map<string, number> {}
@@ -25,6 +25,8 @@ interface TopicConfiguration {
   readonly hasRetention: boolean;
   /** It is set up for several readers, so its records do not belong to a queue. */
   readonly isShared: boolean;
+  /** The same for a queue that expires or deletes itself. A rule with a wildcard would leave its topic behind. */
+  readonly sharesTemporary: boolean;
 }
 
 export function configurationOf(
@@ -43,13 +45,15 @@ export function configurationOf(
   const named = /[a-z\d]/i.test(rule?.match ?? '') ? rule?.overrides : undefined;
   const hasRetention = isMapped || (named?.retention?.ms ?? named?.retention?.bytes ?? undefined) !== undefined;
   const usualShards = isMapped || (named && !isDerived) ? storage.topicDefaults.settings.shards : undefined;
+  const isShared = hasRetention || (named?.shards ?? 1) > 1 || (named?.cleanup ?? 'delete') !== 'delete';
   return {
     isMapped,
     mappedShards: mapped || undefined,
     rule,
     shards: mapped || (rule?.overrides.shards ?? usualShards),
     hasRetention,
-    isShared: hasRetention || (named?.shards ?? 1) > 1 || (named?.cleanup ?? 'delete') !== 'delete',
+    isShared,
+    sharesTemporary: isMapped || (isShared && !/[*?]/.test(rule?.match ?? '')),
   };
 }
 

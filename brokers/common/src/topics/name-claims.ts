@@ -1,6 +1,8 @@
 /** Protocols share one set of topic names. A user who creates a name gets only the traffic that its rights cover. */
+
 import type { Authorizer, Principal, Resource, StorageAdapter, Topic, TopicOverrides } from '@robustmq/core';
 import { servicesOf, wouldAllow } from '@robustmq/core/internal';
+import { DERIVED_PREFIX } from './configured-topics.ts';
 
 /** In the name of an AMQP queue's separate topic, a hash replaces the rest of a longer queue name. */
 export const MAX_SEPARATE_NAME_LENGTH = 216;
@@ -50,7 +52,7 @@ export function nameClaimOf(
   const mqttName: Resource = { type: 'mqtt-topic', name, topics, isMqttOnly: () => true };
   if (creator && authorizer && mayReadAndWrite(authorizer, creator, mqttName)) return undefined;
   // a publisher that uses the derived name of a queue's topic means that queue
-  const isInUse = !name.startsWith('amqp-') && names?.hasLimitedReader(name) === true;
+  const isInUse = !name.startsWith(DERIVED_PREFIX) && names?.hasLimitedReader(name) === true;
   return isInUse ? { [LEAVES_NAME_ANNOTATION]: 'all' } : LEAVES_NAME;
 }
 

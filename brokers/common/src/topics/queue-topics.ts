@@ -1,6 +1,6 @@
 /** Decides whether an AMQP queue that has created a topic may delete its records, or must leave them to others. */
 import type { StorageAdapter, Topic, TopicOverrides } from '@robustmq/core';
-import { holdOn } from '@robustmq/core/internal';
+import { holdOn, isStreamTopic } from '@robustmq/core/internal';
 import { configurationOf } from './configured-topics.ts';
 import { RETAINED_ANNOTATION } from './name-claims.ts';
 
@@ -12,7 +12,7 @@ export const SHARED_TOPIC = 'shared';
 export const DELETED_QUEUE = 'deleted';
 /** While its stream has no limits, the topic's retention applies. */
 export const FOLLOWS_ANNOTATION = 'amqp.follows-retention';
-/** The queue expires or deletes itself. Its topic would be left behind, so a rule with a wildcard does not share it. */
+/** The queue expires or deletes itself. */
 export const TEMPORARY_ANNOTATION = 'amqp.temporary';
 /** Set by releases up to 0.1.2 while a queue's retention replaces the topic's. It has the settings to restore. */
 export const SUSPENSION_ANNOTATION = 'amqp.suspended-retention';
@@ -42,7 +42,7 @@ export function withSharing(storage: StorageAdapter, name: string, changes: Topi
   const topic = storage.topic(name);
   const limits = Object.values(changes.retention ?? {});
   if (limits.length === 0 || topic === undefined || !isCreatedByQueue(topic)) return changes;
-  const isStream = holdOn(topic)?.retention !== undefined;
+  const isStream = isStreamTopic(topic);
   // a stream deletes nothing before its retention
   const isChosen = !isStream && limits.some((limit) => limit !== null);
   if (!isChosen && !shouldBeShared(storage, topic)) return changes;
@@ -56,7 +56,7 @@ export function repairFlags(storage: StorageAdapter, topic: Topic): string[] {
   if (topic.internal || topic.mirror !== undefined || !shouldBeShared(storage, topic)) return [];
   const { shards = 0, mappedShards = 0, hasRetention } = configurationOf(storage, name, annotations);
   // a stream keeps its own limits, unless the operator has chosen a retention
-  const keepsLimits = holdOn(topic)?.retention !== undefined && !hasRetention;
+  const keepsLimits = isStreamTopic(topic) && !hasRetention;
   const isOfQueue = isCreatedByQueue(topic) && !keepsLimits;
   const hasNoLimit = (limit: 'ms' | 'bytes'): boolean =>
     origins[`retention.${limit}`] === 'topic' && settings.retention[limit] < 0;
@@ -77,6 +77,6 @@ function isCreatedByQueue({ annotations }: Topic): boolean {
 }
 
 function shouldBeShared(storage: StorageAdapter, { name, annotations }: Topic): boolean {
-  const { isShared, isMapped, rule } = configurationOf(storage, name, annotations);
-  return isMapped || (isShared && !(annotations?.[TEMPORARY_ANNOTATION] && /[*?]/.test(rule?.match ?? '')));
+  const { isShared, sharesTemporary } = configurationOf(storage, name, annotations);
+  return annotations?.[TEMPORARY_ANNOTATION] ? sharesTemporary : isShared;
 }

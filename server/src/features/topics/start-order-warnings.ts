@@ -15,10 +15,11 @@ export function warnOfStartOrder(context: AdminContext, parts: NodeParts): void 
     where: 'topics',
     text: 'these topics differ from the configuration, because of the client that came first. To repair them, run',
     join: (commands) => commands.join('; '),
-    search: async () =>
-      (await findTopics(context, (topic) => repairFlags(context.storage(), topic).length > 0)).map((topic) =>
-        commandFor(topic.name, repairFlags(context.storage(), topic).join(' ')),
-      ),
+    search: () =>
+      fromTopics(context, (topic) => {
+        const flags = repairFlags(context.storage(), topic);
+        return flags.length > 0 && commandFor(topic.name, flags.join(' '));
+      }),
   });
   if (!parts.config.brokers.some((broker) => isAmqp(broker) && broker.config.keepAcknowledgedMs === -1))
     warnOfNames(parts, {
@@ -37,7 +38,7 @@ export function warnOfStartOrder(context: AdminContext, parts: NodeParts): void 
 /** The topics of work queues that a group, queue or persistent MQTT session of this node reads. */
 async function withOtherReaders(context: AdminContext): Promise<string[]> {
   const storage = context.storage();
-  const unread = new Set((await workQueueTopics(context)).map(({ name }) => name));
+  const unread = new Set(await workQueueTopics(context));
   const found: string[] = [];
   const add = (topic: Topic | undefined): void => void (topic && unread.delete(topic.name) && found.push(topic.name));
   const pace = new Pace(context.clock);
@@ -65,15 +66,16 @@ function commandFor(name: string, flags: string): string {
   return `robust-server topic alter ${name.startsWith('-') ? `${flags} -- ${name}` : `${name} ${flags}`}`;
 }
 
-function workQueueTopics(context: AdminContext): Promise<Topic[]> {
-  return findTopics(context, isWorkQueueTopic);
+function workQueueTopics(context: AdminContext): Promise<string[]> {
+  return fromTopics(context, (topic) => isWorkQueueTopic(topic) && topic.name);
 }
 
-async function findTopics({ storage, clock }: AdminContext, matches: (topic: Topic) => boolean): Promise<Topic[]> {
+async function fromTopics({ storage, clock }: AdminContext, pick: (topic: Topic) => string | false): Promise<string[]> {
   const pace = new Pace(clock);
-  const found: Topic[] = [];
+  const found: string[] = [];
   for (const topic of [...storage().topics()]) {
-    if (matches(topic)) found.push(topic);
+    const text = pick(topic);
+    if (text !== false) found.push(text);
     const turn = pace.step();
     if (turn !== undefined) await turn;
   }

@@ -1,4 +1,5 @@
 /** Compares which topics the two sides have, and their settings. */
+import { DERIVED_PREFIX } from '@robustmq/broker-common/internal';
 import type { Topic } from '@robustmq/core';
 import { holdOn, queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX, selects } from '@robustmq/core/internal';
 import { ERRORS } from '../../error-codes.ts';
@@ -50,11 +51,11 @@ export async function checkPatterns(source: Source, view: SourceView): Promise<F
     if (hasMessages) return [{ check: 'topics', kind: 'different', message: refusal }];
     const warning = `an AMQP queue that matches "${pattern}" is not mirrored, so any messages that it has or receives stay at the source. To copy it, ${remedy}`;
     if (hidden?.has(pattern)) return [{ check: 'topics', kind: 'note', isUnchecked: true, message: warning }];
-    if (isDenied(SEPARATE_QUEUE_PREFIX + pattern) && !pattern.startsWith('amqp-')) {
+    if (isDenied(SEPARATE_QUEUE_PREFIX + pattern) && !pattern.startsWith(DERIVED_PREFIX)) {
       const message = `the source may hide AMQP queues that match "${pattern}"${hidden ? '' : ', and the mirror could not tell whether messages are left in them'}. To copy them, ${remedy}`;
       return [{ check: 'topics', kind: 'note', message, ...(!hidden && { isUnchecked: true }) }];
     }
-    if (mayLeaveRenamed && /[*?]/.test(pattern) && !pattern.startsWith('amqp-')) {
+    if (mayLeaveRenamed && /[*?]/.test(pattern) && !pattern.startsWith(DERIVED_PREFIX)) {
       const message = `the mirror could not tell whether "${pattern}" matches an AMQP queue whose name is long or has special characters. Such a queue is mirrored only if you add its topic, whose name begins with amqp-, to the source's topics`;
       return [{ check: 'topics', kind: 'note', isUnchecked: true, message }];
     }
