@@ -1,9 +1,9 @@
 import { Lanes } from './async/lanes.ts';
+import type { EngineInstance } from './engine/instance.ts';
 import type { SegmentConfigs, UnfinishedMaintenance } from './engine.ts';
 import { isStorageError } from './errors.ts';
 import type { ShardEnvironment } from './shard/environment.ts';
 import { DEFAULT_ERASE_WITHIN_MS } from './shard/segment-age.ts';
-import type { EngineInstance } from './storage-options.ts';
 
 /** Requests that an engine may make to its store in one call of `maintain`. */
 const MAINTENANCE_REQUESTS = 200;

@@ -3,10 +3,12 @@ import type { ArchiveStatus } from './archive/status.ts';
 import type { Listener } from './broker.ts';
 import type { ClusterOperator } from './cluster/operator.ts';
 import type { Peer } from './cluster/peer.ts';
+import type { EngineInstance } from './engine/instance.ts';
+import type { StorageStatus } from './engine/status.ts';
 import type { EngineErasure } from './engine.ts';
 import type { LayoutQuery, LayoutReport } from './layout/report.ts';
 import type { PauseRequest, PauseResponse } from './snapshot/pause.ts';
-import type { Appended, EngineInstance, StorageStatus } from './storage-options.ts';
+import type { Appended } from './storage-options.ts';
 import type { Holds } from './topics/hold.ts';
 import type { TopicPolicy, TopicRule } from './topics/policy.ts';
 

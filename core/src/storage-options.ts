@@ -1,8 +1,7 @@
 import type { Nodes } from './broker.ts';
 import type { Peers } from './cluster/peer.ts';
 import type { NodeTraits } from './cluster/roles.ts';
-import type { EngineCapabilities, EngineDefinition, EngineHealth, StorageEngine } from './engine.ts';
-import type { StorageError } from './errors.ts';
+import type { EngineInstance } from './engine/instance.ts';
 import type { Meta } from './meta/port.ts';
 import type { TopicPolicy } from './topics/policy.ts';
 import type { Clock, Logger, Metrics, Random } from './world.ts';
@@ -79,61 +78,7 @@ export interface StorageTuning {
   readonly internalShards?: number;
 }
 
-/** An open engine and what core knows about it. Created by `openInstance` (guard/instance.ts). */
-export interface EngineInstance {
-  readonly name: string;
-  readonly definition: EngineDefinition;
-  readonly capabilities: EngineCapabilities;
-  /** True if the store bills a minimum storage duration, so that data replaced early is paid for twice. */
-  readonly hasMinimumDuration?: boolean;
-  /** The engine, wrapped in its guard. */
-  readonly engine: StorageEngine;
-  /** The engine's latest health report. */
-  readonly health: EngineHealth;
-  onHealth(listener: (health: EngineHealth) => void): void;
-}
-
 export interface Appended {
   readonly records: number;
   readonly bytes: number;
-}
-
-/** For `/readyz` and `status`. */
-export interface StorageStatus {
-  readonly ready: boolean;
-  /** What is wrong, for an operator: empty when all is well. */
-  readonly problems: readonly StorageProblem[];
-  /** Issues that need attention, although every topic is served. */
-  readonly warnings?: readonly StorageProblem[];
-  /** Further warnings, whose codes are not a fixed list. */
-  readonly notices?: readonly Notice[];
-  readonly engines: readonly { readonly instance: string; readonly use: string; readonly health: EngineHealth }[];
-  readonly loops: readonly { readonly name: string; readonly lastProgressMs: number; readonly healthy: boolean }[];
-}
-
-export interface Notice extends Omit<StorageProblem, 'code'> {
-  readonly code: string;
-}
-
-export interface StorageProblem {
-  readonly code:
-    | StorageError['code']
-    | 'ENGINE_UNHEALTHY'
-    | 'LOOP_STUCK'
-    | 'MAINTENANCE_BEHIND'
-    | 'ARCHIVE_OVERDUE'
-    | 'CLOCKS_DIFFER'
-    | 'RULES_DIFFER'
-    | 'RULES_HELD'
-    | 'ROLE_MISSING'
-    | 'NODE_IMPAIRED'
-    | 'NO_REDUNDANCY'
-    | 'VOTER_DOWN'
-    | 'REJOIN_BLOCKED'
-    | 'NODE_RESTORING'
-    | 'TOO_FEW_MACHINES'
-    | 'TOO_MANY_NODES'
-    | 'TOO_MANY_SHARDS';
-  readonly where: string;
-  readonly detail: string;
 }

@@ -1,9 +1,10 @@
 /** What `/readyz` and `status` report about the storage layer. */
 
 import type { Loop } from './async/loop.ts';
+import type { EngineInstance } from './engine/instance.ts';
+import type { Notice, StorageProblem, StorageStatus } from './engine/status.ts';
 import { messageWithHint, type StorageError } from './errors.ts';
 import type { ShardLog } from './shard/log.ts';
-import type { EngineInstance, Notice, StorageProblem, StorageStatus } from './storage-options.ts';
 import { exceededLimitWarnings } from './topics/batch-limits.ts';
 import { listOfTopics } from './topics/policy-risks.ts';
 import type { TopicTable } from './topics/table.ts';

@@ -4,9 +4,10 @@
  */
 import type { Topic } from '../adapter.ts';
 import { formatUnit } from '../config/units.ts';
+import type { EngineInstance } from '../engine/instance.ts';
+import type { StorageProblem } from '../engine/status.ts';
 import { FollowedRows, type FollowedRowsOptions } from '../meta/followed-rows.ts';
 import { rowCodec } from '../meta/row.ts';
-import type { EngineInstance, StorageProblem } from '../storage-options.ts';
 import { listOfTopics } from '../topics/policy-risks.ts';
 import type { TopicTable } from '../topics/table.ts';
 

@@ -3,10 +3,11 @@
  * without the cluster. A Meta watch on the segment chains notifies the updaters of changes.
  */
 import type { Topic } from '../adapter.ts';
+import type { EngineInstance } from '../engine/instance.ts';
+import type { StorageProblem } from '../engine/status.ts';
 import { isStorageError } from '../errors.ts';
 import type { Meta, MetaEvent } from '../meta/port.ts';
 import { firstAppendAt, headCodec, segmentCodec } from '../shard/chain.ts';
-import type { EngineInstance, StorageProblem } from '../storage-options.ts';
 import { listOfTopics } from '../topics/policy-risks.ts';
 import type { TopicTable } from '../topics/table.ts';
 import type { Clock, Logger, Metrics, Random } from '../world.ts';

@@ -1,8 +1,8 @@
 import type { Topic } from '../adapter.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import type { ArchiveReader } from '../engine.ts';
 import type { Meta } from '../meta/port.ts';
 import { unlessDamaged } from '../shard/readable.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import type { Clock, Timer } from '../world.ts';
 import { Allowance } from './allowance.ts';

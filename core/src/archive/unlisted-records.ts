@@ -4,10 +4,10 @@
  */
 import type { Topic } from '../adapter.ts';
 import { formatUnit } from '../config/units.ts';
+import type { StorageProblem } from '../engine/status.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { firstAppendAt, type SegmentRow, segmentCodec } from '../shard/chain.ts';
-import type { StorageProblem } from '../storage-options.ts';
 import { listOfTopics } from '../topics/policy-risks.ts';
 import type { Clock } from '../world.ts';
 import { manifestKey, manifestRowCodec } from './manifest-row.ts';

@@ -2,9 +2,9 @@ import { extname } from 'node:path';
 import { type ResourceLimits, Worker } from 'node:worker_threads';
 import { errorMessage } from '../error-message.ts';
 import { StorageError } from '../errors.ts';
-import { type JobResponse, STEP } from '../internal/job-worker.ts';
 import { systemClock } from '../system.ts';
 import type { Clock, Timer } from '../world.ts';
+import { type JobResponse, STEP } from './job-worker.ts';
 
 export interface JobThreadOptions<Job, Result> {
   /** The `thread` label of the memory metrics. */

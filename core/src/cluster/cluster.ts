@@ -1,9 +1,9 @@
 /** This node's view of the other nodes and of shard ownership. It follows Meta and lags by the delay of a watch. */
 import type { ClusterNode, Topic } from '../adapter.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import { type FollowedRow, FollowedRows } from '../meta/followed-rows.ts';
 import type { Meta, MetaGuard } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import type { Clock, Logger, Random } from '../world.ts';
 import { wasDisposed } from './disposable-rows.ts';

@@ -8,11 +8,11 @@
  */
 import type { Topic } from '../adapter.ts';
 import { Pace } from '../async/pace.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import { META_LIMITS, type Meta, type MetaGuard } from '../meta/port.ts';
 import { headKey, isUnsealed, type SegmentRow } from '../shard/chain.ts';
 import { readChains, readHeads } from '../shard/read-chains.ts';
 import { epochOfHead } from '../shard/stored-epochs.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import type { Clock, Counter, Logger, Metrics, Random } from '../world.ts';
 import type { Balancer } from './balancer.ts';
 import type { Cluster } from './cluster.ts';

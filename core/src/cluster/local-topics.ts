@@ -1,9 +1,9 @@
 /** Keeps the records of node-local engines off disposable brokers, whose disks may vanish at any time. */
 
 import type { TopicSettings } from '../adapter.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import { StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import { readDisposableIds } from './disposable-rows.ts';
 import { hasRole, type RegisteredNode } from './roles.ts';

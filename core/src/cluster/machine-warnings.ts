@@ -1,5 +1,5 @@
 /** Warnings about nodes that share a machine, and so add less redundancy than they appear to. */
-import type { StorageProblem } from '../storage-options.ts';
+import type { StorageProblem } from '../engine/status.ts';
 import type { QuorumOptions } from './quorums.ts';
 import { countMachines, hasRole } from './roles.ts';
 

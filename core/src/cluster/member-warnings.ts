@@ -1,5 +1,5 @@
 /** Warnings about members that are being replaced. */
-import type { StorageProblem } from '../storage-options.ts';
+import type { StorageProblem } from '../engine/status.ts';
 import type { Cluster } from './cluster.ts';
 import { hasRole } from './roles.ts';
 

@@ -1,6 +1,6 @@
 import { Loop } from '../async/loop.ts';
+import type { StorageProblem } from '../engine/status.ts';
 import { isStorageError } from '../errors.ts';
-import type { StorageProblem } from '../storage-options.ts';
 import type { Logger, Metrics } from '../world.ts';
 import type { DepartureOptions } from './departure.ts';
 import { machineWarnings } from './machine-warnings.ts';

@@ -1,11 +1,11 @@
 /** Finds records that are stored on one node's own disk, or in its memory, and nowhere else. */
 import type { Topic } from '../adapter.ts';
 import { Pace } from '../async/pace.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import { RobustError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { chainPrefix, type SegmentRow, segmentCodec } from '../shard/chain.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import type { Clock } from '../world.ts';
 import type { Cluster } from './cluster.ts';
 import { hasRole, type NodeTraits } from './roles.ts';

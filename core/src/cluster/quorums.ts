@@ -1,6 +1,6 @@
 /** A group of nodes, enough of which must be running for the cluster to serve. */
 import type { Topic } from '../adapter.ts';
-import type { EngineInstance } from '../storage-options.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 
 import { countMachines, hasRole, type RegisteredNode } from './roles.ts';
 

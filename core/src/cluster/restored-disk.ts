@@ -4,6 +4,7 @@
  * lost offsets. Each such shard therefore continues after an offset gap.
  */
 import { Pace } from '../async/pace.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import {
@@ -19,7 +20,6 @@ import {
   segmentKey,
 } from '../shard/chain.ts';
 import { gapAfter } from '../shard/recovery.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import { TOPICS, topicCodec } from '../topics/table.ts';
 import type { Clock, Random } from '../world.ts';
 import { founderOf } from './cluster.ts';

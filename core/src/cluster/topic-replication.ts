@@ -1,5 +1,5 @@
 import type { Topic, TopicReplication } from '../adapter.ts';
-import type { EngineInstance } from '../storage-options.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import { isHealthy } from './quorums.ts';
 import { countMachines, hasRole, type RegisteredNode } from './roles.ts';
 

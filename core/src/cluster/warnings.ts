@@ -1,4 +1,5 @@
-import type { EngineInstance, StorageProblem } from '../storage-options.ts';
+import type { EngineInstance } from '../engine/instance.ts';
+import type { StorageProblem } from '../engine/status.ts';
 import type { Cluster } from './cluster.ts';
 import type { ClusterClock } from './cluster-clock.ts';
 import type { NodeHealth } from './health/node-health.ts';

@@ -1,5 +1,6 @@
 import { founderOf, isRemoved, registeredNodes } from '../cluster/cluster.ts';
 import { findNodeWithout } from '../cluster/used-features.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import type { EngineContext, EngineDefinition, StorageEngine } from '../engine.ts';
 import { ENGINE_API_VERSION } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';
@@ -7,7 +8,6 @@ import { lockDirectory } from '../fs/directory-lock.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { isSupportedVersion } from '../plugin/api-version.ts';
 import { CHAINS, segmentCodec } from '../shard/chain.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import { EngineHealthTracker } from './engine-health-tracker.ts';
 import { type GuardOptions, guardEngine } from './guard.ts';
 import { confirmIncarnation, refuseOtherEngine } from './incarnation.ts';

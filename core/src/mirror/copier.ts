@@ -5,6 +5,7 @@ import { StorageError } from '../errors.ts';
 import { checkOffset } from '../guard/arguments.ts';
 import { AppendEntry } from '../shard/append-entry.ts';
 import { AppendPromise } from '../shard/append-listener.ts';
+import type { MirrorHead } from '../shard/chain.ts';
 import type { LogParts } from '../shard/log-parts.ts';
 import { maxBatchBytesOf } from '../topics/tiers.ts';
 import { type BegunTransaction, MAX_ABORTED } from '../transactions/aborted.ts';
@@ -12,7 +13,7 @@ import { CopyDates } from './ages.ts';
 import { type CopiedBatch, checkCopies, epochsWith, isDense, piecesOf } from './copied-batches.ts';
 import { LogEnd } from './log-end.ts';
 import { checkMirrorEngines } from './refusal.ts';
-import type { CopyOptions, MirrorHead, MirrorPosition } from './state.ts';
+import type { CopyOptions, MirrorPosition } from './state.ts';
 
 const MAX_APPEND_BYTES = 1024 * 1024;
 /** A segment is sealed by its committed aborts, so those in flight can take it past `MAX_ABORTED`. */

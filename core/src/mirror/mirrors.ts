@@ -3,6 +3,7 @@ import type { Shard, StorageAdapter, Topic } from '../adapter.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import { rowsOf } from '../meta/rows-of.ts';
+import type { MirrorHead } from '../shard/chain.ts';
 import { CHAINS, headCodec, headKey } from '../shard/chain.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
@@ -18,7 +19,6 @@ import { promotedRow } from './promoted-row.ts';
 import { followsLogStart, rememberCompaction } from './settings.ts';
 import type {
   CopyOptions,
-  MirrorHead,
   MirrorOrigin,
   MirrorPosition,
   MirrorPromotion,

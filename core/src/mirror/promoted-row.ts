@@ -1,10 +1,11 @@
 import type { TopicSettings } from '../adapter.ts';
+import type { MirrorHead } from '../shard/chain.ts';
 import { getTopicHold, holdAnnotations } from '../topics/hold.ts';
 import { mergeOverrides } from '../topics/settings.ts';
 import type { TopicRow } from '../topics/table.ts';
 import { datedSince } from './ages.ts';
 import { appliedRetention, hasOwnRetentionTime } from './settings.ts';
-import type { MirrorHead, TopicMirror } from './state.ts';
+import type { TopicMirror } from './state.ts';
 
 /** Kafka's default. */
 const SOURCE_SEGMENT_BYTES = 2 ** 30;

@@ -1,6 +1,6 @@
 import type { Topic, TopicOverrides } from '../adapter.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import { StorageError } from '../errors.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import { instancesOf } from '../topics/tiers.ts';
 
 /** The annotations with which a queue, or the intake of delayed messages, takes over a topic. */

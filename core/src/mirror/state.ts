@@ -117,23 +117,6 @@ export interface Promoted extends MirrorOrigin {
   readonly kind?: SourceDetails['kind'];
 }
 
-/** In the head row of a mirrored shard. */
-export interface MirrorHead {
-  /** The source's latest leader epochs, each with its first offset. They are stored before their batches. */
-  readonly epochs?: readonly { readonly epoch: number; readonly base: number }[];
-  /** Recovery has skipped offsets, so the log's end is no longer a position in the source. */
-  readonly isLost?: true;
-  /** Where the copied records end. Set when the shard's promotion begins. */
-  readonly end?: number;
-  /** The oldest of the transactions that were open at `end`, and that the promotion aborts. */
-  readonly aborted?: readonly BegunTransaction[];
-  readonly isPromoted?: true;
-  /** The source's offset up to which its late records have been appended. */
-  readonly lateEnd?: number;
-  /** The source's log start, if a queue's mirror keeps more. The queue has finished the records below it. */
-  readonly sourceStart?: number;
-}
-
 export interface CopyOptions {
   /** The offset that was fetched. Offsets from here on that no batch covers do not exist at the source. */
   readonly from: number;

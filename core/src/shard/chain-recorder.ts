@@ -4,8 +4,8 @@
  * time, and sealed rows are included in the next commit. Appends therefore continue during a short Meta outage.
  */
 import { deleteLater } from '../cluster/drops.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import { isStorageError } from '../errors.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import { type HeadRow, type SegmentRow, segmentId } from './chain.ts';
 import type { ChainChange, ChainStore } from './chain-store.ts';
 import { mayStoreOn, ownDisk, remoteDiskOf, type ShardEnvironment } from './environment.ts';

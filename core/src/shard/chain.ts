@@ -11,7 +11,6 @@ import { headerDigest } from '../batch/check.ts';
 import type { BatchHeader } from '../batch/header.ts';
 import { RecordCursor } from '../batch/records-cursor.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
-import type { MirrorHead } from '../mirror/state.ts';
 import { countWhile } from '../search.ts';
 import type { AbortedTransaction, BegunTransaction } from '../transactions/aborted.ts';
 import { hasLinks } from '../transactions/control-batch.ts';
@@ -27,6 +26,23 @@ export interface HeadRow {
   /** Wall time of the oldest trim whose records may still be in a segment of the chain. */
   readonly trimmedAt?: number | undefined;
   readonly mirror?: MirrorHead;
+}
+
+/** In the head row of a mirrored shard. */
+export interface MirrorHead {
+  /** The source's latest leader epochs, each with its first offset. They are stored before their batches. */
+  readonly epochs?: readonly { readonly epoch: number; readonly base: number }[];
+  /** Recovery has skipped offsets, so the log's end is no longer a position in the source. */
+  readonly isLost?: true;
+  /** Where the copied records end. Set when the shard's promotion begins. */
+  readonly end?: number;
+  /** The oldest of the transactions that were open at `end`, and that the promotion aborts. */
+  readonly aborted?: readonly BegunTransaction[];
+  readonly isPromoted?: true;
+  /** The source's offset up to which its late records have been appended. */
+  readonly lateEnd?: number;
+  /** The source's log start, if a queue's mirror keeps more. The queue has finished the records below it. */
+  readonly sourceStart?: number;
 }
 
 export const NEW_HEAD: HeadRow = { epoch: 0, owner: 0, logStart: 0, reserved: 0, nextSeq: 1 };

@@ -9,7 +9,7 @@ import { compact } from '../compaction/compact.ts';
 import { DecidedTransactions } from '../compaction/decided-transactions.ts';
 import { mapKeys } from '../compaction/map-keys.ts';
 import { deletionTime } from '../deletion-clock.ts';
-import { isWeaker } from '../topics/validate.ts';
+import { isWeaker } from '../engine/instance.ts';
 import { abortedIn } from '../transactions/aborted.ts';
 import type { SegmentRow } from './chain.ts';
 import { bytesOf, type CompactionScope, compactionScopes, isSealed, isTooSoon } from './compaction-scope.ts';

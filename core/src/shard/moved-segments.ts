@@ -1,6 +1,6 @@
 /** Keeps the source of a move to an instance with manifests, until a manifest there lists the copy. */
 import { manifestKey, manifestRowCodec } from '../archive/manifest-row.ts';
-import type { EngineInstance } from '../storage-options.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import { type SegmentRow, segmentKey } from './chain.ts';
 import type { LogView } from './log-view.ts';
 

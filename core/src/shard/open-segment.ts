@@ -1,6 +1,6 @@
 import { type OriginalMethods, originalMethodsOf } from '../engine/built-in-writer.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import type { SegmentWriter } from '../engine.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import type { Clock } from '../world.ts';
 import type { SegmentRow, SegmentStats } from './chain.ts';
 import { Checkpoints } from './checkpoints.ts';

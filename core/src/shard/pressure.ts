@@ -1,5 +1,5 @@
+import type { EngineInstance } from '../engine/instance.ts';
 import { isStorageError } from '../errors.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import type { SegmentRow } from './chain.ts';
 import type { ShardLog } from './log.ts';
 import { isSpareCopy } from './moved-segments.ts';

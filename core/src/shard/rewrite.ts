@@ -8,12 +8,12 @@
 import { forEachBatch } from '../batch/check.ts';
 import { delegateDeletion } from '../cluster/drops.ts';
 import { deletionTime } from '../deletion-clock.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import type { IngestOptions, SegmentReader } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import { reserveFor } from '../topics/internal.ts';
-import { configOn } from '../topics/segment-configs.ts';
+import { configOn } from '../topics/tiers.ts';
 import { type AbortedTransaction, abortedIn, type BegunTransaction } from '../transactions/aborted.ts';
 import { copyPrefix, epochStarts, type SegmentRow, SegmentStats } from './chain.ts';
 import { ownDisk } from './environment.ts';

@@ -3,8 +3,8 @@
  * segment, and each of the others an offset gap. One commit swaps them in, as in rewrite.ts.
  */
 import { deletionTime } from '../deletion-clock.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import { StorageError } from '../errors.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import { abortedIn, type BegunTransaction } from '../transactions/aborted.ts';
 import { epochStarts, type SegmentRow } from './chain.ts';
 import { instanceOf, isUnconfigured, openSealed, ownDisk } from './environment.ts';

@@ -1,6 +1,7 @@
 /** Decides when an open segment is sealed because of its age. */
 import type { Topic } from '../adapter.ts';
-import type { EngineInstance, StorageTuning } from '../storage-options.ts';
+import type { EngineInstance } from '../engine/instance.ts';
+import type { StorageTuning } from '../storage-options.ts';
 import { getTopicHold } from '../topics/hold.ts';
 import { DEFAULT_SEGMENT_MS } from '../topics/policy.ts';
 import { maxSegmentAgeMs } from './tiering.ts';

@@ -1,5 +1,5 @@
 import type { Cluster } from '../cluster/cluster.ts';
-import type { EngineInstance } from '../storage-options.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import type { Clock } from '../world.ts';
 
 /** The first deletion ends the state `full`. Without this delay, producers would fill the disk again at once. */

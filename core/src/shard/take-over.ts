@@ -4,8 +4,8 @@
  */
 
 import type { Topic } from '../adapter.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import type { ShardState } from '../producer-state/shard-state.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import { isUnsealed, liveSegments, type SegmentRow } from './chain.ts';
 import type { ChainRecorder } from './chain-recorder.ts';
 import type { ChainStore } from './chain-store.ts';

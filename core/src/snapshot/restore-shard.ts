@@ -10,6 +10,7 @@ import { checkBatch, forEachBatch } from '../batch/check.ts';
 import { isControl, nextOffset, patchOffsetAndEpoch } from '../batch/header.ts';
 import { decodeRecords } from '../batch/records.ts';
 import { encodeBatch } from '../batch/records-encode.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import { StorageError } from '../errors.ts';
 import { resetRow, resetState } from '../mirror/reset.ts';
 import { ShardState } from '../producer-state/shard-state.ts';
@@ -17,9 +18,7 @@ import { type EpochStart, type HeadRow, type SegmentRow, SegmentStats, segmentId
 import { unlessDamaged } from '../shard/readable.ts';
 import { replaySegment, sealedRow, stateAfterGap } from '../shard/recovery.ts';
 import { withReader } from '../shard/with-reader.ts';
-import type { EngineInstance } from '../storage-options.ts';
-import { configOn } from '../topics/segment-configs.ts';
-import { isArchiveTier } from '../topics/tiers.ts';
+import { configOn, isArchiveTier } from '../topics/tiers.ts';
 import type { GapOutcomes } from '../transactions/aborted.ts';
 import type { Random } from '../world.ts';
 import { ArchivedParts } from './archived-parts.ts';

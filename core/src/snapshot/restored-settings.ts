@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { NO_ARCHIVE, type TopicOverrides, type TopicSettings } from '../adapter.ts';
-import type { EngineInstance } from '../storage-options.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import { NO_TABLE, TABLE_DIRECTORY, tableSettingsOf } from '../tables/settings.ts';
 import { internalEngine, isInternal } from '../topics/internal.ts';
 import type { TopicPolicy } from '../topics/policy.ts';

@@ -1,7 +1,7 @@
 /** Checks the store that a topic's `table.to` names. */
 import type { TopicSettings } from '../adapter.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import { StorageError } from '../errors.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import { NO_TABLE, TABLE_DIRECTORY, tableSettingsOf } from './settings.ts';
 
 type Engines = ReadonlyMap<string, Pick<EngineInstance, 'name' | 'definition'>>;

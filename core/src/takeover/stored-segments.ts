@@ -3,13 +3,13 @@
 import { withoutReplaced } from '../archive/join-tiers.ts';
 import { sleep } from '../async/sleep.ts';
 import { forEachBatch } from '../batch/check.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import type { SegmentRead, SegmentReader, SegmentState } from '../engine.ts';
 import { isStorageError } from '../errors.ts';
 import { epochStarts, liveSegments, type SegmentRow } from '../shard/chain.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
 import { batchesOf, replaySegment, sealedRow } from '../shard/recovery.ts';
 import { withReader } from '../shard/with-reader.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import { epochsOf, firstOverlap } from './fork.ts';
 
 export type SegmentAccess = Pick<ShardEnvironment, 'engines' | 'nodeId' | 'clock' | 'logger'>;

@@ -5,12 +5,12 @@ import { Lanes } from '../async/lanes.ts';
 import { delegateDeletion, delegateTopicDeletion } from '../cluster/drops.ts';
 import { MOVES, OWNERS } from '../cluster/rows.ts';
 import { deletionTime } from '../deletion-clock.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import type { MetaEntry, MetaMutation } from '../meta/port.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { pagesOf, rowsOf } from '../meta/rows-of.ts';
 import { type SegmentRow, segmentIdPrefix } from '../shard/chain.ts';
 import { isEmptied, type ShardEnvironment } from '../shard/environment.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import { deleteWithPrefix, emptyPrefixes } from './empty-prefixes.ts';
 import { deletingKey, type TopicRow } from './table.ts';
 

@@ -1,7 +1,7 @@
+import type { EngineInstance } from '../engine/instance.ts';
 import type { SegmentId, StorageEngine } from '../engine.ts';
 import { isStorageError } from '../errors.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
-import type { EngineInstance } from '../storage-options.ts';
 
 const PAGE_SIZE = 1000;
 

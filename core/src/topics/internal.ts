@@ -1,6 +1,6 @@
 /** Topics in which brokers keep their own state. */
 import { NO_ARCHIVE, type Topic, type TopicOverrides } from '../adapter.ts';
-import type { EngineInstance } from '../storage-options.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import { NO_TABLE } from '../tables/settings.ts';
 import { ALL_INTERNAL_TOPICS, type InternalTopic, isHeldTopic, NAME_INDEX_TOPIC } from './internal-names.ts';
 

@@ -4,8 +4,8 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Topic } from '../adapter.ts';
+import type { EngineInstance } from '../engine/instance.ts';
 import { RobustError } from '../errors.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import { tableSettingsOf } from '../tables/settings.ts';
 import { type HeldSettings, type PolicyWithHolds, policyFor, type TopicPolicy } from './policy.ts';
 import { removalLimits, valueAt } from './settings.ts';

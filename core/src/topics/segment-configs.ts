@@ -1,12 +1,8 @@
-import type { Topic, TopicSettings } from '../adapter.ts';
+import type { Topic } from '../adapter.ts';
 import type { SegmentConfigs } from '../engine.ts';
 import { segmentIdPrefix, topicKeyOfSegment } from '../shard/chain.ts';
 import type { TopicTable } from './table.ts';
-
-/** A topic's `engineSettings` apply only to the instance that it is written to. */
-export function configOn(instance: string, { settings }: Topic): TopicSettings['engineSettings'] | undefined {
-  return settings.engine === instance ? settings.engineSettings : undefined;
-}
+import { configOn } from './tiers.ts';
 
 /** @returns a function that gives an instance the current settings of its segments */
 export function followSegmentConfigs(table: TopicTable): (instance: string) => SegmentConfigs {

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Cluster } from '../cluster/cluster.ts';
 import { supports } from '../cluster/features.ts';
-import type { Notice } from '../storage-options.ts';
+import type { Notice } from '../engine/status.ts';
 import { getTopicHold, isStreamTopic } from './hold.ts';
 import { listOfTopics } from './policy-risks.ts';
 import { queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from './separate-queues.ts';

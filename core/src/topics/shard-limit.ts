@@ -2,8 +2,9 @@
  * The limit on the shards of all topics together. Released versions accepted any number, so by default exceeding it is
  * only a warning, and `storage.maxShards` makes it an error.
  */
+
+import type { StorageProblem } from '../engine/status.ts';
 import { isStorageError, RobustError, StorageError } from '../errors.ts';
-import type { StorageProblem } from '../storage-options.ts';
 
 /** The number of shards that a cluster is designed for, not counting internal topics. */
 const SUPPORTED_SHARDS = 100_000;

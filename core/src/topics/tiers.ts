@@ -1,5 +1,5 @@
 /** A topic's archive tiers: `archive.to`, followed by the colder ones in `archive.tiers`. */
-import { type ArchiveTier, NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
+import { type ArchiveTier, NO_ARCHIVE, type Topic, type TopicSettings } from '../adapter.ts';
 import { formatUnit } from '../config/units.ts';
 
 /** The maximum length of `archive.tiers`. */
@@ -59,4 +59,9 @@ export function maxBatchBytesOf(
   engines: ReadonlyMap<string, { readonly capabilities: { readonly maxBatchBytes: number } }>,
 ): number {
   return Math.min(...instancesOf(settings).flatMap((name) => engines.get(name)?.capabilities.maxBatchBytes ?? []));
+}
+
+/** A topic's `engineSettings` apply only to the instance that it is written to. */
+export function configOn(instance: string, { settings }: Topic): TopicSettings['engineSettings'] | undefined {
+  return settings.engine === instance ? settings.engineSettings : undefined;
 }

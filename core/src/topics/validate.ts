@@ -1,9 +1,10 @@
 import { Ajv } from 'ajv';
 import { NO_ARCHIVE, type Topic, type TopicOverrides, type TopicSettings } from '../adapter.ts';
 import { formatUnit } from '../config/units.ts';
-import type { Durability } from '../engine.ts';
+import type { EngineInstance } from '../engine/instance.ts';
+import { isWeaker } from '../engine/instance.ts';
 import { StorageError } from '../errors.ts';
-import type { EngineInstance, StorageOptions } from '../storage-options.ts';
+import type { StorageOptions } from '../storage-options.ts';
 import { asksForTable, MAX_TABLE_EVERY_MS, MIN_TABLE_EVERY_MS } from '../tables/settings.ts';
 import { checkTableStore } from '../tables/store.ts';
 import { isInternal } from './internal.ts';
@@ -14,15 +15,6 @@ const TOPIC_NAME_PATTERN = /^[A-Za-z0-9._-]{1,249}$/;
 const MAX_SHARDS = 10_000;
 const MIN_SEGMENT_BYTES = 1024;
 const MIN_TABLE_RETENTION_MS = 86_400_000;
-
-/** Durability levels, from weakest to strongest. */
-const DURABILITY_RANK: Readonly<Record<Durability, number>> = {
-  none: 0,
-  fsync: 1,
-  pipeline: 1,
-  quorum: 2,
-  'object-store': 2,
-};
 
 /** @throws TOPIC_INVALID */
 export function checkTopicName(name: string): void {
@@ -223,10 +215,6 @@ function checkTiersApply({ archive }: TopicOverrides, settings: TopicSettings): 
     throw new StorageError('TOPIC_INVALID', 'archive.tiers is set, but archive.to is none', {
       hint: 'Set the first tier with archive.to (--archive-to); archive.tiers lists the colder ones',
     });
-}
-
-export function isWeaker(to: EngineInstance, than: EngineInstance): boolean {
-  return DURABILITY_RANK[to.capabilities.durability] < DURABILITY_RANK[than.capabilities.durability];
 }
 
 /** Returns the reason if the new settings would put records on a less durable engine than the current settings do. */

@@ -1,5 +1,5 @@
 import type { Nodes } from '../../broker.ts';
-import type { EngineInstance } from '../../storage-options.ts';
+import type { EngineInstance } from '../../engine/instance.ts';
 import type { Clock } from '../../world.ts';
 import type { Cluster } from '../cluster.ts';
 import { hasRole, type Impairment, type NodeTraits } from '../roles.ts';

@@ -1,0 +1,28 @@
+import type { Durability, EngineCapabilities, EngineDefinition, EngineHealth, StorageEngine } from '../engine.ts';
+
+/** An open engine and what core knows about it. Created by `openInstance`. */
+export interface EngineInstance {
+  readonly name: string;
+  readonly definition: EngineDefinition;
+  readonly capabilities: EngineCapabilities;
+  /** True if the store bills a minimum storage duration, so that data replaced early is paid for twice. */
+  readonly hasMinimumDuration?: boolean;
+  /** The engine, wrapped in its guard. */
+  readonly engine: StorageEngine;
+  /** The engine's latest health report. */
+  readonly health: EngineHealth;
+  onHealth(listener: (health: EngineHealth) => void): void;
+}
+
+/** Durability levels, from weakest to strongest. */
+const DURABILITY_RANK: Readonly<Record<Durability, number>> = {
+  none: 0,
+  fsync: 1,
+  pipeline: 1,
+  quorum: 2,
+  'object-store': 2,
+};
+
+export function isWeaker(to: EngineInstance, than: EngineInstance): boolean {
+  return DURABILITY_RANK[to.capabilities.durability] < DURABILITY_RANK[than.capabilities.durability];
+}
