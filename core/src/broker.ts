@@ -3,22 +3,23 @@
  * It accesses topics and shards through {@link StorageAdapter} and never imports an engine. The files in `broker/`
  * describe the optional parts.
  */
-import type { AccessControl, Authenticator, Authorizer } from './access.ts';
+
 import type { StorageAdapter } from './adapter.ts';
+import type { AccessControl, Authenticator, Authorizer } from './broker/access.ts';
 import type { ConnectedClients } from './broker/clients.ts';
+import type { DelayedDelivery } from './broker/delayed-delivery.ts';
 import type { ConsumerGroups } from './broker/groups.ts';
 import type { HttpRoute } from './broker/http.ts';
 import type { MetaQuorum, Nodes } from './broker/nodes.ts';
+import type { QueueSource } from './broker/queue-source.ts';
 import type { RetainedStore } from './broker/retained.ts';
-import type { DelayedDelivery } from './delayed-delivery.ts';
-import type { MemoryShare } from './memory.ts';
+import type { SchemaCheck } from './broker/schema-check.ts';
 import type { Meta } from './meta/port.ts';
-import type { JsonSchema } from './plugin/schema.ts';
-import type { QueueSource } from './queue-source.ts';
-import type { SchemaCheck } from './schema-check.ts';
-import type { Clock, Logger, Metrics, Random } from './world.ts';
+import type { JsonSchema } from './runtime/json-schema.ts';
+import type { MemoryShare } from './runtime/memory.ts';
+import type { Clock, Logger, Metrics, Random } from './runtime/world.ts';
 
-export type { Authorizer, Operation, Principal, Resource } from './access.ts';
+export type { Authorizer, Operation, Principal, Resource } from './broker/access.ts';
 
 export const BROKER_API_VERSION = 0.1;
 

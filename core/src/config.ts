@@ -46,11 +46,6 @@ export {
   /** @deprecated */
   CORE_SCHEMA,
 } from './config/schema.ts';
-export {
-  didYouMean,
-  /** @deprecated */
-  suggest,
-} from './config/suggest.ts';
 export { decodeText } from './config/text.ts';
 export { TLS_SCHEMA, type TlsValues } from './config/tls-schema.ts';
 export {
@@ -58,15 +53,6 @@ export {
   TOPIC_SETTINGS,
   topicOverrides,
 } from './config/topic-schema.ts';
-export {
-  /** @deprecated */
-  ambiguityHint as twoMeanings,
-  formatUnit,
-  parseUnit,
-  /** @deprecated */
-  UNIT_PATTERNS,
-  type Unit,
-} from './config/units.ts';
 export {
   /** @deprecated */
   findUnusableSettings as unusable,
@@ -80,4 +66,18 @@ export {
   PLUGIN_CODES,
   type PluginCode,
   type PluginTable,
-} from './plugin/load.ts';
+} from './guard/plugin/load.ts';
+export {
+  didYouMean,
+  /** @deprecated */
+  suggest,
+} from './runtime/suggest.ts';
+export {
+  /** @deprecated */
+  ambiguityHint as twoMeanings,
+  formatUnit,
+  parseUnit,
+  /** @deprecated */
+  UNIT_PATTERNS,
+  type Unit,
+} from './runtime/units.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { Backoff } from '../src/async/backoff.ts';
-import { Condition } from '../src/async/condition.ts';
-import { settlesWithin } from '../src/async/timeout.ts';
+import { Backoff } from '../src/runtime/async/backoff.ts';
+import { Condition } from '../src/runtime/async/condition.ts';
+import { settlesWithin } from '../src/runtime/async/timeout.ts';
 import { VirtualClock } from '../src/testing/virtual-clock.ts';
 
 const flush = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));

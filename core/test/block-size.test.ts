@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { blockBytesOf } from '../src/fs/block-size.ts';
+import { blockBytesOf } from '../src/runtime/fs/block-size.ts';
 
 test('blocks are counted in fragments, or in bsize where Node reports no fragment size', () => {
   expect(blockBytesOf({ bsize: 1024 * 1024, frsize: 4096 })).toBe(4096);

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { FramePool } from '../src/frame-pool.ts';
+import { FramePool } from '../src/runtime/frame-pool.ts';
 
 const KIB = 1024;
 

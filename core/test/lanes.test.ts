@@ -1,7 +1,7 @@
 import { silentLogger } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { Lanes } from '../src/async/lanes.ts';
+import { Lanes } from '../src/runtime/async/lanes.ts';
 
 /** Jobs take a second, and record when they start. */
 function setUp(atOnce: number) {

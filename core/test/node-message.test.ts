@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { decodeNodeMessage, encodeNodeMessage } from '../src/node-message.ts';
+import { decodeNodeMessage, encodeNodeMessage } from '../src/runtime/node-message.ts';
 
 const ENCODED_MESSAGE = Buffer.from('\0\0\0\x0a{"a":"é"}onetwo');
 

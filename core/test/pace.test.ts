@@ -1,6 +1,6 @@
 import { type Codec, compact, encodeBatch, mapKeys, patchOffsetAndEpoch } from '@robustmq/core';
 import { describe, expect, it } from 'vitest';
-import { Pace } from '../src/async/pace.ts';
+import { Pace } from '../src/runtime/async/pace.ts';
 import { turnsDuring } from './turns.ts';
 
 const BATCHES = 20;

@@ -1,6 +1,6 @@
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { renewing } from '../src/async/renewing.ts';
+import { renewing } from '../src/runtime/async/renewing.ts';
 
 const MINUTE_MS = 60_000;
 const TIMEOUT_MS = 10_000;

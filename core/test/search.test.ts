@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { countWhile } from '../src/search.ts';
+import { countWhile } from '../src/runtime/search.ts';
 
 test('countWhile finds any boundary in a logarithmic number of probes', () => {
   for (let length = 0; length <= 40; length++)

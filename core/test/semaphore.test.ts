@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { Semaphore } from '../src/async/semaphore.ts';
+import { Semaphore } from '../src/runtime/async/semaphore.ts';
 
 test('aborting cancels waiting tasks, and a running task keeps its place', async () => {
   const semaphore = new Semaphore(1);

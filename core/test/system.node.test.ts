@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { systemClock } from '../src/system.ts';
+import { systemClock } from '../src/runtime/system.ts';
 
 it('a timer of more than 24.8 days does not fire immediately', async () => {
   let fired = false;

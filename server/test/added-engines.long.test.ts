@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { rowsOf } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { nodeCodec } from '../../core/src/cluster/rows.ts';
+import { nodeCodec } from '../../core/src/membership/rows.ts';
 import { isSavedRow } from '../../core/src/snapshot/meta-rows.ts';
 import { startUpText } from '../src/node/start-up-message.ts';
 import { errorOf, instancesOf, run, withNodes } from './engine-nodes.ts';

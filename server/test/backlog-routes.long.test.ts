@@ -8,7 +8,7 @@ import { servicesOf } from '@robustmq/core/internal';
 import { connect } from 'amqplib';
 import { Kafka } from 'kafkajs';
 import { afterAll, expect, test, vi } from 'vitest';
-import { applyRetention } from '../../core/src/shard/retention.ts';
+import { applyRetention } from '../../core/src/shard/upkeep/retention.ts';
 import { firstSorted } from '../src/features/queues/first-sorted.ts';
 import { LocalQueues } from '../src/features/queues/local-queues.ts';
 import { QueueSampler } from '../src/features/queues/sampler.ts';

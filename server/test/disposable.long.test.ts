@@ -8,7 +8,7 @@ import amqp from 'amqplib';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { DISPOSABLE_IDS_KEY, disposableIdsCodec } from '../../core/src/cluster/disposable-rows.ts';
+import { DISPOSABLE_IDS_KEY, disposableIdsCodec } from '../../core/src/membership/disposable-rows.ts';
 import { freePort } from '../../test/support/free-port.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
 import { prepareDirectory } from '../src/node/disposable.ts';

@@ -4,7 +4,6 @@
  */
 import { join } from 'node:path';
 import { openLevelMeta } from '@robustmq/meta';
-import { rowsOf } from '../../core/src/meta/rows-of.ts';
 import {
   chainPrefix,
   copyPrefix,
@@ -14,7 +13,8 @@ import {
   liveSegments,
   type SegmentRow,
   segmentCodec,
-} from '../../core/src/shard/chain.ts';
+} from '../../core/src/chain/chain.ts';
+import { rowsOf } from '../../core/src/meta/rows-of.ts';
 import type { OffsetRange } from '../crash/history.ts';
 
 export interface ShardAfterKill {

@@ -5,7 +5,7 @@ import { cpSync, globSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFi
 import { basename, join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { parseDocument } from 'yaml';
-import { CORE_VERSION } from '../../core/src/version.ts';
+import { CORE_VERSION } from '../../core/src/runtime/version.ts';
 import { condaProgram, install } from '../install/install.ts';
 import { dependencyTable } from './dependencies.ts';
 

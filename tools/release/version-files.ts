@@ -28,7 +28,7 @@ export function filesWithVersion(version: string): VersionFile[] {
   return [
     ...folders.map((folder) => edit(join(folder, 'package.json'), ownVersion, range)),
     edit('package-lock.json', ownVersion, range, lockedVersion),
-    edit('core/src/version.ts', "CORE_VERSION: string = '"),
+    edit('core/src/runtime/version.ts', "CORE_VERSION: string = '"),
     edit('docker/chart/Chart.yaml', '^version: ', '^appVersion: "'),
   ];
 }

@@ -7,7 +7,7 @@ const project = process.env.ROBUST_TEST_PROJECT ?? 'mutation';
 /** The files to mutate, keyed by the project in `vitest.config.ts` that tests them. */
 const MUTATED = {
   mutation: [
-    'core/src/guard/**/*.ts',
+    'core/src/guard/*.ts',
     'engines/segment-store/src/{checkpoint,disk-space,durable-file,file-cache,id-locks,ingest,instance-file}.ts',
     'engines/segment-store/src/{rebuild,sealed-segments,segment-table,write-back}.ts',
     'engines/segment-store/src/segment/!(open-segment|segment-reader|segment-writer).ts',

@@ -22,9 +22,9 @@ import {
   type TopicOverrides,
   type TopicSettings,
 } from '@robustmq/core';
-import type { TopicPolicy } from '../../../core/src/topics/policy.ts';
+import type { TopicPolicy } from '../../../core/src/settings/policy.ts';
 
-import { mergeOverrides } from '../../../core/src/topics/settings.ts';
+import { mergeOverrides } from '../../../core/src/settings/settings.ts';
 import { type TopicRow, topicOf } from '../../../core/src/topics/table.ts';
 import { checkShards } from '../../../core/src/topics/validate.ts';
 

@@ -4,9 +4,9 @@
  * it never waits for the segments of a topic that appends to the instance.
  */
 import type { Topic } from '../adapter.ts';
-import { Condition } from '../async/condition.ts';
-import { Semaphore } from '../async/semaphore.ts';
-import type { SegmentRow } from '../shard/chain.ts';
+import type { SegmentRow } from '../chain/chain.ts';
+import { Condition } from '../runtime/async/condition.ts';
+import { Semaphore } from '../runtime/async/semaphore.ts';
 import { locate, sealedRows, shardsOn } from './chains.ts';
 import { type ArchivedSegment, encodeDocument, paginate } from './manifest.ts';
 import { idsOf, type ManifestContents, type ManifestSource, type ShardContents } from './manifest-contents.ts';

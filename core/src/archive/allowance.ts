@@ -1,5 +1,5 @@
-import { settlesWithin } from '../async/timeout.ts';
-import type { Clock } from '../world.ts';
+import { settlesWithin } from '../runtime/async/timeout.ts';
+import type { Clock } from '../runtime/world.ts';
 
 const PER_INTERVAL = 10;
 const MAX_WAIT_MS = 2000;

@@ -3,12 +3,12 @@
  * sealed after the manifest. It changes nothing in the stores. See docs/reference/features/archive-format.md.
  */
 
-import { Pace } from '../async/pace.ts';
+import { withOutcomesIn } from '../batch/transactions/aborted.ts';
+import { NEW_HEAD, segmentIdPrefix } from '../chain/chain.ts';
 import type { ArchiveReader } from '../engine.ts';
-import { RobustError } from '../errors.ts';
-import { NEW_HEAD, segmentIdPrefix } from '../shard/chain.ts';
-import { withOutcomesIn } from '../transactions/aborted.ts';
-import type { Clock } from '../world.ts';
+import { Pace } from '../runtime/async/pace.ts';
+import { RobustError } from '../runtime/errors.ts';
+import type { Clock } from '../runtime/world.ts';
 import { type Found, type Placed, placeInShard } from './appended-shard.ts';
 import { joinTiers } from './join-tiers.ts';
 import type { ArchivedShard, ArchivedTopic, ArchiveManifest, MetaPosition } from './manifest.ts';

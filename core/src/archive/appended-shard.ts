@@ -1,12 +1,12 @@
 /** Reads the unlisted segments of one shard from an engine's write-ahead objects. */
 import { isControl, readHeader } from '../batch/header.ts';
+import { MAX_ABORTED } from '../batch/transactions/aborted.ts';
+import { endingOf, firstOffsetOf } from '../batch/transactions/control-batch.ts';
+import { segmentId } from '../chain/chain.ts';
 import type { AppendedSegment, ArchiveReader, SegmentReader } from '../engine.ts';
-import { segmentId } from '../shard/chain.ts';
-import { type Range, readableRanges, unlessDamaged } from '../shard/readable.ts';
-import { batchesOf, replaySegment } from '../shard/recovery.ts';
-import { withReader } from '../shard/with-reader.ts';
-import { MAX_ABORTED } from '../transactions/aborted.ts';
-import { endingOf, firstOffsetOf } from '../transactions/control-batch.ts';
+import { type Range, readableRanges, unlessDamaged } from '../shard/read/readable.ts';
+import { withReader } from '../shard/read/with-reader.ts';
+import { batchesOf, replaySegment } from '../shard/write/recovery.ts';
 import type { ArchivedSegment, ArchivedShard } from './manifest.ts';
 import { SEQ_GAP } from './restored-chain.ts';
 import type { SegmentLabel } from './segment-label.ts';

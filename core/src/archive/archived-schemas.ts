@@ -4,12 +4,12 @@
  */
 import { crc32c } from '@node-rs/crc32';
 import type { ArchiveReader } from '../engine.ts';
-import { StorageError } from '../errors.ts';
 import type { Meta, MetaEntry } from '../meta/port.ts';
 import { rowCodec } from '../meta/row.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { splitBySize } from '../split-by-size.ts';
-import type { Random } from '../world.ts';
+import { StorageError } from '../runtime/errors.ts';
+import { splitBySize } from '../runtime/split-by-size.ts';
+import type { Random } from '../runtime/world.ts';
 
 const SCHEMAS = 'schema/';
 /** Each change of the registry rewrites this row. */

@@ -1,11 +1,11 @@
 /** Reads from Meta the parts of segment chains that are stored on one instance. */
 
+import { withOutcomesIn } from '../batch/transactions/aborted.ts';
+import { chainPrefix, type HeadRow, headCodec, liveSegments, type SegmentRow, segmentCodec } from '../chain/chain.ts';
 import type { ArchivePlace, ArchiveShelf } from '../engine.ts';
-import { isStorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import { pagesOf, rowsOf } from '../meta/rows-of.ts';
-import { chainPrefix, type HeadRow, headCodec, liveSegments, type SegmentRow, segmentCodec } from '../shard/chain.ts';
-import { withOutcomesIn } from '../transactions/aborted.ts';
+import { isStorageError } from '../runtime/errors.ts';
 import { withoutReplaced } from './join-tiers.ts';
 import type { ArchivedSegment } from './manifest.ts';
 

@@ -1,6 +1,6 @@
 import { isControl, isTransactional } from '../batch/header.ts';
-import type { BegunTransaction } from '../transactions/aborted.ts';
-import { endingOf } from '../transactions/control-batch.ts';
+import type { BegunTransaction } from '../batch/transactions/aborted.ts';
+import { endingOf } from '../batch/transactions/control-batch.ts';
 import type { ArchivedSegment } from './manifest.ts';
 import type { SegmentScanner } from './segment-scanner.ts';
 

@@ -3,11 +3,11 @@
  * first one that any of its topics lacks, so each of these topics is only as far as the slowest.
  */
 import type { Topic } from '../adapter.ts';
-import { formatUnit } from '../config/units.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import type { StorageProblem } from '../engine/status.ts';
 import { FollowedRows, type FollowedRowsOptions } from '../meta/followed-rows.ts';
 import { rowCodec } from '../meta/row.ts';
+import { formatUnit } from '../runtime/units.ts';
 import { listOfTopics } from '../topics/policy-risks.ts';
 import type { TopicTable } from '../topics/table.ts';
 

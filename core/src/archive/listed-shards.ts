@@ -1,5 +1,5 @@
+import type { SegmentRow } from '../chain/chain.ts';
 import type { ArchivePlace } from '../engine.ts';
-import type { SegmentRow } from '../shard/chain.ts';
 import { isCopy } from './additions-writer.ts';
 import { locate, type OpenRow, type SealedRows, sealedRows, shardNameOf } from './chains.ts';
 import { withoutReplaced } from './join-tiers.ts';

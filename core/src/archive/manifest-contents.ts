@@ -1,15 +1,15 @@
 /** Collects what the documents of one instance say about topics, shard heads and other archives. */
 import { createHash } from 'node:crypto';
 import type { Topic } from '../adapter.ts';
+import { type HeadRow, NEW_HEAD } from '../chain/chain.ts';
 import type { ArchiveShelf } from '../engine.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { retentionAnnotations } from '../mirror/ages.ts';
-import { type HeadRow, NEW_HEAD } from '../shard/chain.ts';
-import { getTopicHold } from '../topics/hold.ts';
+import type { Clock, Counter, Random } from '../runtime/world.ts';
+import { getTopicHold } from '../settings/hold.ts';
+import { instancesOf } from '../settings/tiers.ts';
 import { topicKey } from '../topics/table.ts';
-import { instancesOf } from '../topics/tiers.ts';
-import type { Clock, Counter, Random } from '../world.ts';
 import { claimAnnotations, retainedAnnotations } from './archived-annotations.ts';
 import { headsOf, type OpenRow } from './chains.ts';
 import type { ArchivedSegment, ArchivedShard, ArchivedTopic } from './manifest.ts';

@@ -3,9 +3,10 @@
  * is written, so that two processes never write different bytes under one number. The row is read before the chains,
  * and each change fails if another node has changed it since. So a higher number never has older contents.
  */
-import { StorageError } from '../errors.ts';
+
 import type { Meta } from '../meta/port.ts';
-import type { Random } from '../world.ts';
+import { StorageError } from '../runtime/errors.ts';
+import type { Random } from '../runtime/world.ts';
 import { type ManifestRow, manifestKey, manifestRowCodec, NEW_MANIFESTS } from './manifest-row.ts';
 
 interface LedgerOptions {

@@ -4,10 +4,10 @@
  */
 
 import type { Topic, TopicEvent } from '../adapter.ts';
-import { type ErrorJson, errorToJson, StorageError } from '../errors.ts';
+import { type ErrorJson, errorToJson, StorageError } from '../runtime/errors.ts';
+import type { Timer } from '../runtime/world.ts';
+import { instancesOf } from '../settings/tiers.ts';
 import { asStorageError } from '../shard/failure.ts';
-import { instancesOf } from '../topics/tiers.ts';
-import type { Timer } from '../world.ts';
 import { AdditionsWriter, type FullListing } from './additions-writer.ts';
 import { shardsOn } from './chains.ts';
 import { ListedShards } from './listed-shards.ts';

@@ -6,11 +6,11 @@
 
 import { crc32c } from '@node-rs/crc32';
 import type { Topic, TopicSettings } from '../adapter.ts';
+import type { AbortedTransaction } from '../batch/transactions/aborted.ts';
+import type { EpochStart, SegmentRow } from '../chain/chain.ts';
 import type { ArchivePlace } from '../engine.ts';
-import { StorageError } from '../errors.ts';
-import type { EpochStart, SegmentRow } from '../shard/chain.ts';
-import { splitBySize } from '../split-by-size.ts';
-import type { AbortedTransaction } from '../transactions/aborted.ts';
+import { StorageError } from '../runtime/errors.ts';
+import { splitBySize } from '../runtime/split-by-size.ts';
 
 export interface ArchiveManifest {
   readonly number: number;

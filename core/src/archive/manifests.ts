@@ -3,14 +3,14 @@
  * without the cluster. A Meta watch on the segment chains notifies the updaters of changes.
  */
 import type { Topic } from '../adapter.ts';
+import { firstAppendAt, headCodec, segmentCodec } from '../chain/chain.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import type { StorageProblem } from '../engine/status.ts';
-import { isStorageError } from '../errors.ts';
 import type { Meta, MetaEvent } from '../meta/port.ts';
-import { firstAppendAt, headCodec, segmentCodec } from '../shard/chain.ts';
+import { isStorageError } from '../runtime/errors.ts';
+import type { Clock, Logger, Metrics, Random } from '../runtime/world.ts';
 import { listOfTopics } from '../topics/policy-risks.ts';
 import type { TopicTable } from '../topics/table.ts';
-import type { Clock, Logger, Metrics, Random } from '../world.ts';
 import { isCopy } from './additions-writer.ts';
 import { SCHEMA_HEAD } from './archived-schemas.ts';
 import { shardNameOf } from './chains.ts';

@@ -2,7 +2,7 @@
  * Decides when a document must list the moves of topics with `archive.within`. Rounds begin on all nodes at multiples
  * of `within / 2`, so one document, written after a round's moves, covers all of them.
  */
-import type { Clock, Timer } from '../world.ts';
+import type { Clock, Timer } from '../runtime/world.ts';
 
 /** When documents are written after a round begins, as fractions of `within`. The second is for late moves. */
 const WRITE_AT = [1 / 4, 3 / 8];

@@ -4,10 +4,10 @@
  */
 
 import type { ArchiveContext, ArchiveReader, EngineDefinition } from '../engine.ts';
-import { RobustError, StorageError } from '../errors.ts';
 import { GuardContext } from '../guard/guard-context.ts';
 import { GuardedReader } from '../guard/guarded-reader.ts';
-import { noopMetrics } from '../system.ts';
+import { RobustError, StorageError } from '../runtime/errors.ts';
+import { noopMetrics } from '../runtime/system.ts';
 import { type ArchiveManifest, type Document, decodeDocument } from './manifest.ts';
 import { withAdditions } from './with-additions.ts';
 

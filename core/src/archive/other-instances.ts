@@ -3,10 +3,10 @@
  * empty yet. A manifest names them, because a reader without the cluster cannot derive them from the topic's settings.
  */
 import type { Topic } from '../adapter.ts';
+import { segmentCodec } from '../chain/chain.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { segmentCodec } from '../shard/chain.ts';
-import { archiveTiers } from '../topics/tiers.ts';
+import { archiveTiers } from '../settings/tiers.ts';
 import { isListed } from './chains.ts';
 
 interface Scan {

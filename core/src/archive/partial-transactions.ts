@@ -2,11 +2,12 @@
  * Finds the committed transactions that an archive has only in part, and hides them. See
  * docs/reference/features/archive-format.md.
  */
-import { Pace } from '../async/pace.ts';
+
+import { type Link, type LinkedCommit, linkedCommitOf, UNKNOWN_END } from '../batch/transactions/control-batch.ts';
 import type { ArchiveReader } from '../engine.ts';
-import { unlessDamaged } from '../shard/readable.ts';
-import { type Link, type LinkedCommit, linkedCommitOf, UNKNOWN_END } from '../transactions/control-batch.ts';
-import type { Clock } from '../world.ts';
+import { Pace } from '../runtime/async/pace.ts';
+import type { Clock } from '../runtime/world.ts';
+import { unlessDamaged } from '../shard/read/readable.ts';
 import { hideProducers } from './hide-producers.ts';
 import { joinTiers, tierLookup } from './join-tiers.ts';
 import type { ArchivedSegment, ArchivedShard, ArchivedTopic, ArchiveManifest } from './manifest.ts';

@@ -1,8 +1,8 @@
 /** Reads the records of an archive directly from its store. */
 import { forEachBatch } from '../batch/check.ts';
+import { SegmentStats } from '../chain/chain.ts';
 import type { ArchiveReader, SegmentReader } from '../engine.ts';
-import { isStorageError, StorageError } from '../errors.ts';
-import { SegmentStats } from '../shard/chain.ts';
+import { isStorageError, StorageError } from '../runtime/errors.ts';
 import { asStorageError } from '../shard/failure.ts';
 import type { ArchivedSegment } from './manifest.ts';
 

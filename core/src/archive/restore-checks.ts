@@ -1,11 +1,12 @@
 /** Runs one forecast of a restore at a time, and keeps the last result for metrics and warnings. */
-import { sleep } from '../async/sleep.ts';
-import { settlesWithin } from '../async/timeout.ts';
+
 import type { StorageProblem } from '../engine/status.ts';
 import type { ArchiveReader } from '../engine.ts';
-import { errorMessage } from '../error-message.ts';
-import { isStorageError } from '../errors.ts';
-import type { StoreEvent } from '../lease/store-lease.ts';
+import type { StoreEvent } from '../guard/lease/store-lease.ts';
+import { sleep } from '../runtime/async/sleep.ts';
+import { settlesWithin } from '../runtime/async/timeout.ts';
+import { errorMessage } from '../runtime/error-message.ts';
+import { isStorageError } from '../runtime/errors.ts';
 import { listOfTopics } from '../topics/policy-risks.ts';
 import type { MissingRange } from './missing-ranges.ts';
 import { type ForecastOptions, forecastRestore, type TopicForecast, UNREADABLE_APPENDS } from './restore-forecast.ts';

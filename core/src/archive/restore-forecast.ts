@@ -1,12 +1,12 @@
 /** Runs a dry run of a restore on a live cluster's stores, and compares it with Meta. See decision 101. */
 import type { Topic } from '../adapter.ts';
+import { firstAppendAt, segmentCodec } from '../chain/chain.ts';
 import type { ArchiveReader } from '../engine.ts';
-import { isStorageError, RobustError } from '../errors.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { firstAppendAt, segmentCodec } from '../shard/chain.ts';
+import { isStorageError, RobustError } from '../runtime/errors.ts';
+import type { Logger, Random } from '../runtime/world.ts';
+import { instancesOf } from '../settings/tiers.ts';
 import type { TopicTable } from '../topics/table.ts';
-import { instancesOf } from '../topics/tiers.ts';
-import type { Logger, Random } from '../world.ts';
 import { acknowledgedEnds, type EndsOptions } from './acknowledged-ends.ts';
 import { isCopy } from './additions-writer.ts';
 import { manifestToRestore } from './appended-segments.ts';

@@ -1,6 +1,7 @@
 /** The Meta row that marks a restore of an archive or a snapshot as in progress. */
-import { RobustError } from '../errors.ts';
+
 import { type RowCodec, rowCodec } from '../meta/row.ts';
+import { RobustError } from '../runtime/errors.ts';
 
 export interface RestoreMarker {
   readonly cluster: string;

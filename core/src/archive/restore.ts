@@ -6,21 +6,21 @@
  */
 
 import { NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
+import { headCodec, headKey, liveKey, segmentCodec, segmentKey } from '../chain/chain.ts';
 import type { ArchiveReader } from '../engine.ts';
-import { isStorageError, StorageError } from '../errors.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta, MetaMutation } from '../meta/port.ts';
-import { headCodec, headKey, liveKey, segmentCodec, segmentKey } from '../shard/chain.ts';
-import { NO_TABLE, TABLE_DIRECTORY } from '../tables/settings.ts';
-import { type ChangedSetting, changedSettings } from '../topics/changed-settings.ts';
-import { getTopicHold } from '../topics/hold.ts';
-import type { TopicPolicy } from '../topics/policy.ts';
+import { isStorageError, StorageError } from '../runtime/errors.ts';
+import type { Clock, Random } from '../runtime/world.ts';
+import { type ChangedSetting, changedSettings } from '../settings/changed-settings.ts';
+import { getTopicHold } from '../settings/hold.ts';
+import type { TopicPolicy } from '../settings/policy.ts';
+import { mergeOverrides, resolveSettings } from '../settings/settings.ts';
+import { NO_TABLE, TABLE_DIRECTORY } from '../settings/tables/settings.ts';
+import { usableColderTiers } from '../settings/tiers.ts';
 import { skipProducerIds } from '../topics/producer-ids.ts';
 import { restoreAnnotations } from '../topics/restored-start.ts';
-import { mergeOverrides, resolveSettings } from '../topics/settings.ts';
 import { type TopicRow, topicCodec, topicKey } from '../topics/table.ts';
-import { usableColderTiers } from '../topics/tiers.ts';
-import type { Clock, Random } from '../world.ts';
 import { withAppendedSegments } from './appended-segments.ts';
 import { readSchemas, resumeSchemas } from './archived-schemas.ts';
 import { joinTiers, segmentsIn, tierLookup } from './join-tiers.ts';

@@ -1,6 +1,6 @@
 /** Rebuilds a shard's chain from an archive alone. Pure. */
 import { MAX_OFFSET } from '../batch/check.ts';
-import { type HeadRow, NEW_HEAD, type SegmentRow, segmentId } from '../shard/chain.ts';
+import { type HeadRow, NEW_HEAD, type SegmentRow, segmentId } from '../chain/chain.ts';
 import type { JoinedShard } from './join-tiers.ts';
 import type { ArchivedSegment } from './manifest.ts';
 

@@ -2,9 +2,9 @@ import type { Topic } from '../adapter.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import type { ArchiveReader } from '../engine.ts';
 import type { Meta } from '../meta/port.ts';
-import { unlessDamaged } from '../shard/readable.ts';
-import { instancesOf } from '../topics/tiers.ts';
-import type { Clock, Timer } from '../world.ts';
+import type { Clock, Timer } from '../runtime/world.ts';
+import { instancesOf } from '../settings/tiers.ts';
+import { unlessDamaged } from '../shard/read/readable.ts';
 import { Allowance } from './allowance.ts';
 import { encodeSchemas, readSchemas, SCHEMA_HEAD } from './archived-schemas.ts';
 

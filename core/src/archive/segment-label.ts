@@ -1,9 +1,9 @@
 /** What an engine stores with a segment's first append, so that a restore can place it without a manifest. */
 import type { Topic } from '../adapter.ts';
+import { headCodec, headKey, type SegmentRow } from '../chain/chain.ts';
 import type { Meta } from '../meta/port.ts';
-import { headCodec, headKey, type SegmentRow } from '../shard/chain.ts';
+import type { Clock } from '../runtime/world.ts';
 import { topicKey } from '../topics/table.ts';
-import type { Clock } from '../world.ts';
 import type { ArchivedTopic, MetaPosition } from './manifest.ts';
 import { describeTopic } from './manifest-contents.ts';
 import { manifestKey, manifestRowCodec, NEW_MANIFESTS } from './manifest-row.ts';

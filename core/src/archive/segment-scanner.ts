@@ -1,8 +1,8 @@
 import { forEachBatch } from '../batch/check.ts';
 import type { BatchHeader } from '../batch/header.ts';
 import type { ArchiveReader } from '../engine.ts';
-import { isStorageError } from '../errors.ts';
-import { ShardState } from '../producer-state/shard-state.ts';
+import { isStorageError } from '../runtime/errors.ts';
+import { ShardState } from '../shard/state/shard-state.ts';
 import type { ArchivedSegment } from './manifest.ts';
 import { archivedBatches } from './read-segments.ts';
 

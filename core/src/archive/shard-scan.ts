@@ -1,13 +1,13 @@
 /** Reads the transactions of one archived shard. */
 import { isControl, isTransactional } from '../batch/header.ts';
-import { PRODUCER_IDLE_MS } from '../producer-state/producers.ts';
 import {
   endingOf,
   firstOffsetOf,
   type LinkedCommit,
   linkedCommitOf,
   transactionOf,
-} from '../transactions/control-batch.ts';
+} from '../batch/transactions/control-batch.ts';
+import { PRODUCER_IDLE_MS } from '../shard/state/producers.ts';
 import type { ArchivedSegment, ArchivedShard } from './manifest.ts';
 import { followsRestore } from './restored-chain.ts';
 import type { SegmentScanner } from './segment-scanner.ts';

@@ -1,13 +1,13 @@
 /** Archiving status for operators and metrics: segments that are waiting, being moved or archived. */
 
 import { NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
-import { type ErrorJson, errorToJson } from '../errors.ts';
-import type { SegmentRow } from '../shard/chain.ts';
+import type { SegmentRow } from '../chain/chain.ts';
+import { type ErrorJson, errorToJson } from '../runtime/errors.ts';
+import type { Metrics } from '../runtime/world.ts';
+import { archiveTiers } from '../settings/tiers.ts';
 import type { ShardLog } from '../shard/log.ts';
-import { type Moving, mayMove } from '../shard/moves.ts';
-import { scheduleOf, targetInstanceOf } from '../shard/tiering.ts';
-import { archiveTiers } from '../topics/tiers.ts';
-import type { Metrics } from '../world.ts';
+import { type Moving, mayMove } from '../shard/upkeep/moves.ts';
+import { scheduleOf, targetInstanceOf } from '../shard/upkeep/tiering.ts';
 import type { ManifestStatus } from './manifest-updater.ts';
 import type { UnlistedStatus } from './unlisted-status.ts';
 

@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Topic, TopicEvent } from '../adapter.ts';
-import { Condition } from '../async/condition.ts';
-import { getTopicHold } from '../topics/hold.ts';
-import type { Clock } from '../world.ts';
+import { Condition } from '../runtime/async/condition.ts';
+import type { Clock } from '../runtime/world.ts';
+import { getTopicHold } from '../settings/hold.ts';
 import { Allowance } from './allowance.ts';
 
 /** Changes of topics that a restore must not miss, such as a deletion. They get a manifest ahead of the schedule. */

@@ -3,7 +3,7 @@
  * nothing.
  */
 import type { ArchiveReader } from '../engine.ts';
-import type { StorageError } from '../errors.ts';
+import type { StorageError } from '../runtime/errors.ts';
 import type { ArchivedSegment, ArchiveManifest } from './manifest.ts';
 import { checkSegment, manifestMismatch } from './read-segments.ts';
 

@@ -8,7 +8,7 @@
  * offsets are absolute in format 0, and relative in format 1 (KIP-31).
  */
 import { crc32 } from '@node-rs/crc32';
-import { StorageError } from '../errors.ts';
+import { StorageError } from '../runtime/errors.ts';
 import { decompressAsync } from './codec/async.ts';
 import { MAX_DECOMPRESSED_BYTES } from './codec/codec.ts';
 import { DecodeYielder } from './codec/decode-yielder.ts';

@@ -1,5 +1,5 @@
-import type { Pace } from '../async/pace.ts';
-import { StorageError } from '../errors.ts';
+import type { Pace } from '../runtime/async/pace.ts';
+import { StorageError } from '../runtime/errors.ts';
 import { writeCrc } from './check.ts';
 import { compress } from './codec/codec.ts';
 import {

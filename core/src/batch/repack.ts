@@ -1,5 +1,5 @@
 /** Rebuilds batches that cannot be stored as they are. Consumers read the same records from the result. */
-import { StorageError } from '../errors.ts';
+import { StorageError } from '../runtime/errors.ts';
 import { checkBatch, crcOf, writeCrc } from './check.ts';
 import { compressAsync } from './codec/async.ts';
 import { MAX_DECOMPRESSED_BYTES } from './codec/codec.ts';

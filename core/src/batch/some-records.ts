@@ -1,4 +1,4 @@
-import type { Pace } from '../async/pace.ts';
+import type { Pace } from '../runtime/async/pace.ts';
 import { writeCrc } from './check.ts';
 import { compressAsync } from './codec/async.ts';
 import { BATCH_HEADER_BYTES, codecOf, isLogAppendTime, writeHeader } from './header.ts';

@@ -1,7 +1,7 @@
 /** Checks that every reader can decode a batch from a client. An undecodable batch would block a reader permanently. */
 
-import type { Pace } from '../async/pace.ts';
-import { StorageError } from '../errors.ts';
+import type { Pace } from '../runtime/async/pace.ts';
+import { StorageError } from '../runtime/errors.ts';
 import { peekShape } from './check.ts';
 import { decompressAsync } from './codec/async.ts';
 import { decompress, MAX_DECOMPRESSED_BYTES } from './codec/codec.ts';

@@ -1,5 +1,5 @@
-import { JobThread } from '../async/job-thread.ts';
-import type { Clock } from '../world.ts';
+import { JobThread } from '../runtime/async/job-thread.ts';
+import type { Clock } from '../runtime/world.ts';
 import type { RecordTimes } from './validate.ts';
 import type { Answer, Job } from './validation-worker.ts';
 

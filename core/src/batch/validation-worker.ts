@@ -1,6 +1,6 @@
 /** The entry point of the {@link ValidationThread}'s worker. It answers jobs in order. */
 import { workerData } from 'node:worker_threads';
-import { serveJobs } from '../async/job-worker.ts';
+import { serveJobs } from '../runtime/async/job-worker.ts';
 import { type RecordTimes, validateRecordTimes } from './validate.ts';
 
 /** The position of a batch in the shared memory. */

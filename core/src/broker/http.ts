@@ -1,4 +1,4 @@
-import type { Principal } from '../access.ts';
+import type { Principal } from './access.ts';
 
 export interface HttpRoute {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';

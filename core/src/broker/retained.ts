@@ -1,4 +1,4 @@
-import type { Operation, Principal, Resource } from '../access.ts';
+import type { Operation, Principal, Resource } from './access.ts';
 
 /** The retained messages of the whole cluster. A method throws REQUEST_INVALID for an invalid filter or prefix. */
 export interface RetainedStore {

@@ -4,12 +4,12 @@
  * disk is not moved.
  */
 import type { Topic } from '../adapter.ts';
+import type { Cluster } from '../membership/cluster.ts';
+import { shardName } from '../membership/rows.ts';
 import type { MetaGuard } from '../meta/port.ts';
-import type { Cluster } from './cluster.ts';
 import { planFirstShare } from './first-share.ts';
 import type { ScanOptions } from './only-copies.ts';
 import { Placement } from './placement.ts';
-import { shardName } from './rows.ts';
 import { planZoneSpread } from './zone-spread.ts';
 
 /** Maximum number of moves in progress. */

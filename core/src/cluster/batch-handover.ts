@@ -3,16 +3,16 @@
  * its own batch is sealed, instead of until the node has sealed all of them and the controller has reassigned them.
  */
 import type { Topic } from '../adapter.ts';
-import { Pace } from '../async/pace.ts';
+import type { Cluster } from '../membership/cluster.ts';
+import { notOwner } from '../membership/errors.ts';
+import { type OwnerRow, shardName } from '../membership/rows.ts';
 import { META_LIMITS } from '../meta/port.ts';
+import { Pace } from '../runtime/async/pace.ts';
+import { splitBySize } from '../runtime/split-by-size.ts';
+import { instancesOf } from '../settings/tiers.ts';
 import { diskOf, type ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
-import { splitBySize } from '../split-by-size.ts';
-import { instancesOf } from '../topics/tiers.ts';
-import type { Cluster } from './cluster.ts';
-import { notOwner } from './errors.ts';
 import { Placement } from './placement.ts';
-import { type OwnerRow, shardName } from './rows.ts';
 
 /** Each shard takes a guard and a row in its batch's commit. */
 const BATCH_SHARDS = META_LIMITS.operations / 2;

@@ -1,10 +1,11 @@
 /** How a starting node learns the cluster's time before it uses it. */
-import { sleep } from '../async/sleep.ts';
+
+import { registeredNodes } from '../membership/cluster.ts';
+import { HEARTBEATS, heartbeatCodec } from '../membership/rows.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { registeredNodes } from './cluster.ts';
+import { sleep } from '../runtime/async/sleep.ts';
 import type { ClockNode, ClusterClock } from './cluster-clock.ts';
-import { HEARTBEATS, heartbeatCodec } from './rows.ts';
 
 const MAJORITY_TIMEOUT_MS = 5000;
 const POLL_MS = 50;

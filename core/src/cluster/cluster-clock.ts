@@ -1,8 +1,8 @@
-import { deletionTime, timeToStore, trustedTime } from '../deletion-clock.ts';
-import type { Clock, Timer } from '../world.ts';
+import type { RegisteredNode } from '../broker/roles.ts';
+import type { TimeReport } from '../membership/rows.ts';
+import { deletionTime, timeToStore, trustedTime } from '../runtime/deletion-clock.ts';
+import type { Clock, Timer } from '../runtime/world.ts';
 import { type ClockTally, type ClockVote, isNear, MAX_SKEW_MS, type TimeRange, tallyVotes } from './clock-votes.ts';
-import type { RegisteredNode } from './roles.ts';
-import type { TimeReport } from './rows.ts';
 
 /** How much the delays of two punctual heartbeats may differ. */
 const MAX_JITTER_MS = 1000;

@@ -7,19 +7,27 @@
  * changed.
  */
 import type { Topic } from '../adapter.ts';
-import { Pace } from '../async/pace.ts';
+import { hasRole } from '../broker/roles.ts';
+import { headKey, isUnsealed, type SegmentRow } from '../chain/chain.ts';
+import { readChains, readHeads } from '../chain/read-chains.ts';
+import { epochOfHead } from '../chain/stored-epochs.ts';
 import type { EngineInstance } from '../engine/instance.ts';
+import type { Cluster } from '../membership/cluster.ts';
+import {
+  CONTROLLER_KEY,
+  controllerCodec,
+  type HeartbeatRow,
+  NODES,
+  nodeCodec,
+  ownerCodec,
+  shardName,
+} from '../membership/rows.ts';
 import { META_LIMITS, type Meta, type MetaGuard } from '../meta/port.ts';
-import { headKey, isUnsealed, type SegmentRow } from '../shard/chain.ts';
-import { readChains, readHeads } from '../shard/read-chains.ts';
-import { epochOfHead } from '../shard/stored-epochs.ts';
-import type { Clock, Counter, Logger, Metrics, Random } from '../world.ts';
+import { Pace } from '../runtime/async/pace.ts';
+import type { Clock, Counter, Logger, Metrics, Random } from '../runtime/world.ts';
 import type { Balancer } from './balancer.ts';
-import type { Cluster } from './cluster.ts';
 import { DEFAULT_FAILURE_TIMEOUT_MS } from './health/failure-timeout.ts';
 import { Placement } from './placement.ts';
-import { hasRole } from './roles.ts';
-import { CONTROLLER_KEY, controllerCodec, type HeartbeatRow, NODES, nodeCodec, ownerCodec, shardName } from './rows.ts';
 
 const MIN_OWN_HEARTBEATS = 2;
 /** Owners assigned per commit. Each takes two guards and one row. */

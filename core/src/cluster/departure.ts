@@ -1,9 +1,11 @@
 /** Computes the impact of stopping or removing a node on quorums and replicas, from Meta's current rows. */
+
+import { countMachines, hasRole, type RegisteredNode } from '../broker/roles.ts';
+import type { SegmentRow } from '../chain/chain.ts';
 import type { SegmentReplicas } from '../engine.ts';
-import type { SegmentRow } from '../shard/chain.ts';
-import { mayMove } from '../shard/moves.ts';
-import type { Random } from '../world.ts';
-import { registeredNodes } from './cluster.ts';
+import { registeredNodes } from '../membership/cluster.ts';
+import type { Random } from '../runtime/world.ts';
+import { mayMove } from '../shard/upkeep/moves.ts';
 import { localSegments } from './only-copies.ts';
 import { describeQuorum, failuresTolerated, healthyOf, quorumsOf } from './quorums.ts';
 import {
@@ -13,7 +15,6 @@ import {
   replicatedSegments,
   type TopicSegments,
 } from './replica-census.ts';
-import { countMachines, hasRole, type RegisteredNode } from './roles.ts';
 
 export interface DepartureOptions extends CensusOptions {
   readonly random: Random;

@@ -1,11 +1,12 @@
 /** How disposable brokers leave a cluster. */
-import { Loop } from '../async/loop.ts';
-import { sleep } from '../async/sleep.ts';
+
+import type { Cluster } from '../membership/cluster.ts';
+import { DEFAULT_REMOVE_AFTER_MS, deleteRowsOf, removeDisposable } from '../membership/disposable-rows.ts';
+import type { NodeRow } from '../membership/rows.ts';
 import type { Meta } from '../meta/port.ts';
-import type { Clock, Counter, Logger, Metrics, Random } from '../world.ts';
-import type { Cluster } from './cluster.ts';
-import { DEFAULT_REMOVE_AFTER_MS, deleteRowsOf, removeDisposable } from './disposable-rows.ts';
-import type { NodeRow } from './rows.ts';
+import { Loop } from '../runtime/async/loop.ts';
+import { sleep } from '../runtime/async/sleep.ts';
+import type { Clock, Counter, Logger, Metrics, Random } from '../runtime/world.ts';
 
 const INTERVAL_MS = 1000;
 const HANDOVER_POLL_MS = 50;

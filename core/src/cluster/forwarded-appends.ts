@@ -9,17 +9,17 @@
  */
 
 import type { AppendResult } from '../adapter.ts';
-import { Backoff } from '../async/backoff.ts';
-import { Condition } from '../async/condition.ts';
-import { sleep } from '../async/sleep.ts';
 import { checkBatch, writeCrc } from '../batch/check.ts';
 import { patchProducer } from '../batch/header.ts';
-import { isStorageError, StorageError } from '../errors.ts';
-import { REMEMBERED_BATCHES } from '../producer-state/producers.ts';
+import { type AppendLink, brokenLinkError, isLinkBroken } from '../broker/pipelining.ts';
+import { Backoff } from '../runtime/async/backoff.ts';
+import { Condition } from '../runtime/async/condition.ts';
+import { sleep } from '../runtime/async/sleep.ts';
+import { isStorageError, StorageError } from '../runtime/errors.ts';
+import type { Clock } from '../runtime/world.ts';
 import type { ShardCounters } from '../shard/environment.ts';
 import { asStorageError } from '../shard/failure.ts';
-import { type AppendLink, brokenLinkError, isLinkBroken } from '../shard/pipelining.ts';
-import type { Clock } from '../world.ts';
+import { REMEMBERED_BATCHES } from '../shard/state/producers.ts';
 
 /** Bytes per shard that this node may have queued or in flight. */
 const WINDOW_BYTES = 4 * 1024 * 1024;

@@ -3,7 +3,7 @@
  * in Meta tell the two apart: a member must have each mark of its own history up to the revision that it has applied.
  */
 import type { Meta, MetaEntry } from '../meta/port.ts';
-import type { Random } from '../world.ts';
+import type { Random } from '../runtime/world.ts';
 
 export const HISTORY_KEY = 'cluster/history';
 const MAX_MARKS = 32;

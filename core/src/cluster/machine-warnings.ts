@@ -1,7 +1,8 @@
 /** Warnings about nodes that share a machine, and so add less redundancy than they appear to. */
+
+import { countMachines, hasRole } from '../broker/roles.ts';
 import type { StorageProblem } from '../engine/status.ts';
 import type { QuorumOptions } from './quorums.ts';
-import { countMachines, hasRole } from './roles.ts';
 
 export function machineWarnings(options: QuorumOptions): StorageProblem[] {
   const details = [missingReplicas(options), sharedVoters(options), scheduledTogether(options)];

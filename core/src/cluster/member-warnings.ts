@@ -1,7 +1,8 @@
 /** Warnings about members that are being replaced. */
+
+import { hasRole } from '../broker/roles.ts';
 import type { StorageProblem } from '../engine/status.ts';
-import type { Cluster } from './cluster.ts';
-import { hasRole } from './roles.ts';
+import type { Cluster } from '../membership/cluster.ts';
 
 export const RESTORING =
   'it is taking over the replicas and the vote of a removed node. Do not stop another member yet';

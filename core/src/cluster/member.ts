@@ -1,17 +1,6 @@
 import type { Topic } from '../adapter.ts';
-import { Loop } from '../async/loop.ts';
-import { sleep } from '../async/sleep.ts';
-import { StorageError } from '../errors.ts';
-import { FollowedRows } from '../meta/followed-rows.ts';
-import type { Meta, MetaGuard } from '../meta/port.ts';
-import type { Clock, Logger, Metrics, Random } from '../world.ts';
-import { Balancer } from './balancer.ts';
-import type { ClusterClock } from './cluster-clock.ts';
-import { Controller } from './controller.ts';
-import { Disposal } from './disposal.ts';
-import { NODE_FEATURES } from './features.ts';
-import { NodeHealth, type NodeHealthOptions } from './health/node-health.ts';
-import { hasRole } from './roles.ts';
+import { hasRole } from '../broker/roles.ts';
+import { NODE_FEATURES } from '../membership/features.ts';
 import {
   HEARTBEAT_INTERVAL_MS,
   HEARTBEATS,
@@ -20,7 +9,18 @@ import {
   NODES,
   type NodeRow,
   nodeCodec,
-} from './rows.ts';
+} from '../membership/rows.ts';
+import { FollowedRows } from '../meta/followed-rows.ts';
+import type { Meta, MetaGuard } from '../meta/port.ts';
+import { Loop } from '../runtime/async/loop.ts';
+import { sleep } from '../runtime/async/sleep.ts';
+import { StorageError } from '../runtime/errors.ts';
+import type { Clock, Logger, Metrics, Random } from '../runtime/world.ts';
+import { Balancer } from './balancer.ts';
+import type { ClusterClock } from './cluster-clock.ts';
+import { Controller } from './controller.ts';
+import { Disposal } from './disposal.ts';
+import { NodeHealth, type NodeHealthOptions } from './health/node-health.ts';
 
 /** After this long without a failure, the node's earlier failures are forgotten. */
 const FORGET_FAILURES_MS = 3_600_000;

@@ -1,14 +1,14 @@
-import { Loop } from '../async/loop.ts';
 import type { StorageProblem } from '../engine/status.ts';
-import { isStorageError } from '../errors.ts';
-import type { Logger, Metrics } from '../world.ts';
+import type { NodeRow } from '../membership/rows.ts';
+import { Loop } from '../runtime/async/loop.ts';
+import { isStorageError } from '../runtime/errors.ts';
+import type { Logger, Metrics } from '../runtime/world.ts';
 import type { DepartureOptions } from './departure.ts';
 import { machineWarnings } from './machine-warnings.ts';
 import { countSpareMembers, memberWarnings } from './member-warnings.ts';
 import { namesOf } from './only-copies.ts';
 import { describeQuorum, failuresTolerated, healthyOf, type Quorum, type QuorumOptions, quorumsOf } from './quorums.ts';
 import { countSegments, estimateCensus, type ReplicaCensus } from './replica-census.ts';
-import type { NodeRow } from './rows.ts';
 
 const INTERVAL_MS = 2000;
 /**

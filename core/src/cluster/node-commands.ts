@@ -1,12 +1,13 @@
 /**
  * The commands that drain and remove a node. Neither loses data or stops the cluster unless the operator accepts that.
  */
-import { RobustError, StorageError } from '../errors.ts';
+
+import { removeDisposable } from '../membership/disposable-rows.ts';
+import { NODES, type NodeRow, nodeCodec } from '../membership/rows.ts';
+import { RobustError, StorageError } from '../runtime/errors.ts';
 import { type DepartureOptions, lossesOfRemoval, quorumRisks, segmentsOnlyOnNode } from './departure.ts';
-import { removeDisposable } from './disposable-rows.ts';
 import { namesOf } from './only-copies.ts';
 import { countSegments, type TopicSegments } from './replica-census.ts';
-import { NODES, type NodeRow, nodeCodec } from './rows.ts';
 
 const SEE_STATUS = '`robust-server cluster status` shows the nodes';
 /** Maximum number of topics, and of shards per topic, that an error message lists. */

@@ -1,14 +1,14 @@
 /** Finds records that are stored on one node's own disk, or in its memory, and nowhere else. */
 import type { Topic } from '../adapter.ts';
-import { Pace } from '../async/pace.ts';
+import { hasRole, type NodeTraits } from '../broker/roles.ts';
+import { chainPrefix, type SegmentRow, segmentCodec } from '../chain/chain.ts';
 import type { EngineInstance } from '../engine/instance.ts';
-import { RobustError } from '../errors.ts';
+import type { Cluster } from '../membership/cluster.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { chainPrefix, type SegmentRow, segmentCodec } from '../shard/chain.ts';
-import type { Clock } from '../world.ts';
-import type { Cluster } from './cluster.ts';
-import { hasRole, type NodeTraits } from './roles.ts';
+import { Pace } from '../runtime/async/pace.ts';
+import { RobustError } from '../runtime/errors.ts';
+import type { Clock } from '../runtime/world.ts';
 
 /** Maximum number of topics that a message names. */
 const MAX_NAMED_TOPICS = 5;

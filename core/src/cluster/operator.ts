@@ -1,21 +1,21 @@
 /** Cluster status and node operations for operators. Any node can serve these calls. */
 import type { ClusterNode } from '../adapter.ts';
-import { Pace } from '../async/pace.ts';
+import { type Impairment, type NodeTraits, traitsOf } from '../broker/roles.ts';
 import type { DiskUse } from '../engine.ts';
-import { isStorageError } from '../errors.ts';
+import { readDisposableIds } from '../membership/disposable-rows.ts';
+import { CONTROLLER_KEY, controllerCodec } from '../membership/rows.ts';
 import type { Meta } from '../meta/port.ts';
-import type { TopicPolicy } from '../topics/policy.ts';
-import type { Logger } from '../world.ts';
+import { Pace } from '../runtime/async/pace.ts';
+import { isStorageError } from '../runtime/errors.ts';
+import type { Logger } from '../runtime/world.ts';
+import type { TopicPolicy } from '../settings/policy.ts';
 import type { Balancer } from './balancer.ts';
 import { type DepartureOptions, type DrainProgress, drainProgress } from './departure.ts';
-import { readDisposableIds } from './disposable-rows.ts';
 import { handOverShards } from './disposal.ts';
 import { drainNode, removeNode, undrainNode } from './node-commands.ts';
 import { onlyCopies, ShardsByNode, type ShardsOnNode } from './only-copies.ts';
 import { Replacements } from './replacements.ts';
 import { type ReplicaCensus, statusCensus } from './replica-census.ts';
-import { type Impairment, type NodeTraits, traitsOf } from './roles.ts';
-import { CONTROLLER_KEY, controllerCodec } from './rows.ts';
 import type { SharedPolicy } from './shared-policy.ts';
 
 export interface NodeInCluster extends NodeTraits {

@@ -1,6 +1,6 @@
 import type { Topic } from '../adapter.ts';
-import type { Cluster } from './cluster.ts';
-import { parseShardName } from './rows.ts';
+import type { Cluster } from '../membership/cluster.ts';
+import { parseShardName } from '../membership/rows.ts';
 
 /** The imbalance in shards that is accepted to prefer one of several zones that have room for a shard. */
 const ZONE_SLACK = 4;

@@ -1,8 +1,7 @@
 /** A group of nodes, enough of which must be running for the cluster to serve. */
 import type { Topic } from '../adapter.ts';
+import { countMachines, hasRole, type RegisteredNode } from '../broker/roles.ts';
 import type { EngineInstance } from '../engine/instance.ts';
-
-import { countMachines, hasRole, type RegisteredNode } from './roles.ts';
 
 export interface Quorum {
   /** What needs the quorum, worded as the subject of a sentence. */

@@ -1,11 +1,4 @@
-import { sleep } from '../async/sleep.ts';
-import { StorageError } from '../errors.ts';
-import { rowsOf } from '../meta/rows-of.ts';
-import type { Logger } from '../world.ts';
-import { registeredNodes } from './cluster.ts';
-import { type DepartureOptions, lossesOfRemoval } from './departure.ts';
-import { healthyOf, quorumsOf } from './quorums.ts';
-import { countSegments } from './replica-census.ts';
+import { registeredNodes } from '../membership/cluster.ts';
 import {
   CLUSTER_KEY,
   HEARTBEAT_INTERVAL_MS,
@@ -15,7 +8,14 @@ import {
   type NodeRow,
   nodeCodec,
   unconfirmedMembers,
-} from './rows.ts';
+} from '../membership/rows.ts';
+import { rowsOf } from '../meta/rows-of.ts';
+import { sleep } from '../runtime/async/sleep.ts';
+import { StorageError } from '../runtime/errors.ts';
+import type { Logger } from '../runtime/world.ts';
+import { type DepartureOptions, lossesOfRemoval } from './departure.ts';
+import { healthyOf, quorumsOf } from './quorums.ts';
+import { countSegments } from './replica-census.ts';
 
 /** How long a refusal is repeated without a new check, which reads the row of every segment. */
 const RECHECK_MS = 5000;

@@ -1,11 +1,11 @@
 /** Which segments of replicating engines lack replicas, read from Meta's current rows. */
 
-import { Pace } from '../async/pace.ts';
+import { countMachines, hasRole, type RegisteredNode } from '../broker/roles.ts';
 import type { SegmentCensus, SegmentConfigs, SegmentReplicas } from '../engine.ts';
-import { isStorageError } from '../errors.ts';
+import { Pace } from '../runtime/async/pace.ts';
+import { isStorageError } from '../runtime/errors.ts';
 import { findSegments } from './find-segments.ts';
 import type { ScanOptions } from './only-copies.ts';
-import { countMachines, hasRole, type RegisteredNode } from './roles.ts';
 
 export interface CensusOptions extends ScanOptions {
   configs(instance: string): SegmentConfigs;

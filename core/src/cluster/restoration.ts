@@ -1,9 +1,9 @@
-import { Loop } from '../async/loop.ts';
-import type { Logger } from '../world.ts';
-import { registeredNodes } from './cluster.ts';
+import { countMachines, hasRole, type RegisteredNode } from '../broker/roles.ts';
+import { registeredNodes } from '../membership/cluster.ts';
+import { Loop } from '../runtime/async/loop.ts';
+import type { Logger } from '../runtime/world.ts';
 import type { DepartureOptions } from './departure.ts';
 import { byTopic, countSegments, replicatedSegments } from './replica-census.ts';
-import { countMachines, hasRole, type RegisteredNode } from './roles.ts';
 
 const INTERVAL_MS = 1000;
 /** A count reads the row of every segment, so the next one waits this many times as long as it took. */

@@ -6,8 +6,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { FollowedRows } from '../meta/followed-rows.ts';
 import type { Meta } from '../meta/port.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
-import type { TopicPolicy } from '../topics/policy.ts';
-import type { Clock, Logger, Random } from '../world.ts';
+import type { Clock, Logger, Random } from '../runtime/world.ts';
+import type { TopicPolicy } from '../settings/policy.ts';
 
 type StoredPolicy = Pick<TopicPolicy, 'rules' | 'defaults' | 'autoCreate'>;
 

@@ -1,7 +1,7 @@
 import type { Topic, TopicReplication } from '../adapter.ts';
+import { countMachines, hasRole, type RegisteredNode } from '../broker/roles.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import { isHealthy } from './quorums.ts';
-import { countMachines, hasRole, type RegisteredNode } from './roles.ts';
 
 /**
  * Computes a topic's replication from the state of the nodes and the engine. It reads no segment rows, so it is cheap

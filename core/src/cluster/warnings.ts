@@ -1,9 +1,9 @@
+import { hasRole, type Impairment, type NodeRole } from '../broker/roles.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import type { StorageProblem } from '../engine/status.ts';
-import type { Cluster } from './cluster.ts';
+import type { Cluster } from '../membership/cluster.ts';
 import type { ClusterClock } from './cluster-clock.ts';
 import type { NodeHealth } from './health/node-health.ts';
-import { hasRole, type Impairment, type NodeRole } from './roles.ts';
 import type { SharedPolicy } from './shared-policy.ts';
 
 /** The largest cluster that has been simulated. */

@@ -1,5 +1,12 @@
-import { type Resource, ROLES, type Role, RULE_OPERATIONS, RULE_RESOURCES, type RuleOperation } from '../access.ts';
-import type { JsonSchema } from '../plugin/schema.ts';
+import {
+  type Resource,
+  ROLES,
+  type Role,
+  RULE_OPERATIONS,
+  RULE_RESOURCES,
+  type RuleOperation,
+} from '../broker/access.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
 
 /** The schema of an access rule, in the configuration and in the Admin API. */
 export const RULE_SCHEMA: JsonSchema = {

@@ -1,8 +1,8 @@
 /** Chooses between a plug-in and a built-in of the same name, as far as the configuration alone can. */
 import { fileURLToPath } from 'node:url';
-import { RobustError } from '../errors.ts';
-import type { LoadedPlugin, LoadOptions } from '../plugin/load.ts';
-import { builtInUse, type PluginKind } from '../plugin/names.ts';
+import type { LoadedPlugin, LoadOptions } from '../guard/plugin/load.ts';
+import { builtInUse, type PluginKind } from '../guard/plugin/names.ts';
+import { RobustError } from '../runtime/errors.ts';
 import type { NameClash } from './config.ts';
 import type { Draft } from './draft.ts';
 import type { ConfigIssue } from './issue.ts';

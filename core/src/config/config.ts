@@ -1,16 +1,16 @@
 import type { TopicSettings } from '../adapter.ts';
+import type { NodeRole } from '../broker/roles.ts';
 import type { BrokerDefinition } from '../broker.ts';
-import type { NodeRole } from '../cluster/roles.ts';
 import type { EngineDefinition } from '../engine.ts';
-import type { RestoreCheck } from '../fs/directory-marker.ts';
-import type { StorageTuning } from '../storage-options.ts';
-import type { TablesValues } from '../tables/config.ts';
-import type { TopicPolicy } from '../topics/policy.ts';
+import type { RestoreCheck } from '../runtime/fs/directory-marker.ts';
+import type { TopicPolicy } from '../settings/policy.ts';
+import type { StorageTuning } from '../shard/options.ts';
 import type { AccessValues } from './access-schema.ts';
 import type { ClusterValues } from './cluster-schema.ts';
 import type { Draft } from './draft.ts';
 import type { MetaValues } from './meta-schema.ts';
 import type { SourceConfig, SourcesValues } from './sources-schema.ts';
+import type { TablesValues } from './tables-schema.ts';
 import type { TlsValues } from './tls-schema.ts';
 
 /** A complete, validated configuration, with defaults filled in and plug-ins loaded. */

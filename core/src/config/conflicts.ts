@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { isLoopback } from '../loopback.ts';
+import { isLoopback } from '../runtime/loopback.ts';
 import { type ListenerValues, listenersOf, type Ports, portsOf } from './client-ports.ts';
 import type { ConfiguredBroker, ConfiguredEngine, CoreValues } from './config.ts';
 import { type Draft, dotted, type Path } from './draft.ts';

@@ -1,8 +1,8 @@
-import type { JsonSchema } from '../plugin/schema.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
+import { UNIT_PATTERNS } from '../runtime/units.ts';
 import { FORMATS } from './formats.ts';
 import { inferUnits } from './infer-units.ts';
 import { CORE_SCHEMA } from './schema.ts';
-import { UNIT_PATTERNS } from './units.ts';
 
 export interface PluginSchemas {
   /** Keyed by the value of `use`. */

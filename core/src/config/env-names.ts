@@ -1,7 +1,7 @@
 /** The names of `ROBUST_` variables: which ones are not settings, and suggestions for mistyped ones. */
-import type { JsonSchema } from '../plugin/schema.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
+import { suggest } from '../runtime/suggest.ts';
 import { isObject } from './draft.ts';
-import { suggest } from './suggest.ts';
 
 export const ENV_PREFIX = 'ROBUST_';
 

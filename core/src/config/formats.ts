@@ -2,8 +2,8 @@
  * The `format` of a string setting says what its value is used for. A value that cannot serve that purpose is not a
  * schema error, because earlier releases accepted it: `check` fails on it, and `start` warns.
  */
-import type { JsonSchema } from '../plugin/schema.ts';
-import { isInternal } from '../topics/internal.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
+import { isInternal } from '../settings/internal.ts';
 import { bindHostProblem, hostPortProblem, httpUrlProblem, type ValueProblem } from './addresses.ts';
 import { type Draft, dotted, isObject, type Path } from './draft.ts';
 import { directoryProblem, inputFileProblem, outputFileProblem, pemFileProblem } from './files.ts';

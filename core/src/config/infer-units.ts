@@ -1,5 +1,5 @@
-import type { JsonSchema } from '../plugin/schema.ts';
-import type { Unit } from './units.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
+import type { Unit } from '../runtime/units.ts';
 
 const inferred: WeakMap<JsonSchema, JsonSchema> = new WeakMap();
 

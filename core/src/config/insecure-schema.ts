@@ -1,4 +1,4 @@
-import type { JsonSchema } from '../plugin/schema.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
 
 /** The `host` setting of a client port. */
 export const CLIENT_HOST_SCHEMA: JsonSchema = {

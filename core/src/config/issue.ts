@@ -1,4 +1,4 @@
-import { RobustError } from '../errors.ts';
+import { RobustError } from '../runtime/errors.ts';
 import { SECRET_MASK } from './redact-url.ts';
 
 /** The error codes for configuration problems. Documented in docs/metrics-and-errors.md. */

@@ -1,8 +1,8 @@
 /** Loads the engines and brokers that a configuration names, and checks their settings. */
 
-import { RobustError } from '../errors.ts';
-import { loadBroker, loadEngine, type PluginTable } from '../plugin/load.ts';
-import type { JsonSchema } from '../plugin/schema.ts';
+import { loadBroker, loadEngine, type PluginTable } from '../guard/plugin/load.ts';
+import { RobustError } from '../runtime/errors.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
 import { type CheckedSettings, choosePlugin } from './choose-plugin.ts';
 import type { ConfiguredBroker, ConfiguredEngine, CoreValues } from './config.ts';
 import { Draft, dotted, isObject, type Json, type Path } from './draft.ts';

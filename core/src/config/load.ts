@@ -1,8 +1,8 @@
 import { dirname, relative, resolve } from 'node:path';
-import { loadBroker, type PluginTable } from '../plugin/load.ts';
-import { builtInUse } from '../plugin/names.ts';
-import { tablesOf } from '../tables/config.ts';
-import { namedInstances } from '../topics/settings.ts';
+import { loadBroker, type PluginTable } from '../guard/plugin/load.ts';
+import { builtInUse } from '../guard/plugin/names.ts';
+import { didYouMean, suggest } from '../runtime/suggest.ts';
+import { namedInstances } from '../settings/settings.ts';
 import { clusterIssues } from './cluster-schema.ts';
 import type { Config, ConfiguredEngine, CoreValues } from './config.ts';
 import { findConflicts } from './conflicts.ts';
@@ -25,7 +25,7 @@ import { readConfigFile } from './read-file.ts';
 import { CORE_SCHEMA } from './schema.ts';
 import { snapshotIssues, snapshotsOf } from './snapshots.ts';
 import { sourceIssues, sourcesOf } from './sources-schema.ts';
-import { didYouMean, suggest } from './suggest.ts';
+import { tablesOf } from './tables-schema.ts';
 import { applyTypes } from './typed-values.ts';
 import { expandVariables, unexpandedForms, variableWarnings, withVariableIssues } from './variables.ts';
 

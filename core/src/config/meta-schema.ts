@@ -1,4 +1,4 @@
-import type { JsonSchema } from '../plugin/schema.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
 import { hostPortProblem } from './addresses.ts';
 import { type Draft, dotted, type Path } from './draft.ts';
 import { NODE_INSECURE_SCHEMA } from './insecure-schema.ts';

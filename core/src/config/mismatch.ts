@@ -1,6 +1,6 @@
-import type { JsonSchema } from '../plugin/schema.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
+import { ambiguityHint, type Unit } from '../runtime/units.ts';
 import { isObject } from './draft.ts';
-import { ambiguityHint, type Unit } from './units.ts';
 
 /** Guesses the mistake behind a value whose type does not match the schema. */
 export function mismatchHint(

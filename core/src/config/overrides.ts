@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { isAlias, isMap, isScalar } from 'yaml';
-import type { JsonSchema } from '../plugin/schema.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
 import { dataOf, parseYaml } from './document.ts';
 import { type Draft, isObject, type Json, type Path } from './draft.ts';
 import { ENV_PREFIX, isSettingVariable, SECRET_FILE } from './env-names.ts';

@@ -1,4 +1,4 @@
-import type { JsonSchema } from '../plugin/schema.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
 import type { Config } from './config.ts';
 import { dotted, isObject, type Json, type JsonObject, type Path } from './draft.ts';
 import { describeOrigin } from './issue.ts';

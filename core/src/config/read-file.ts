@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises';
 import { type Document, LineCounter, visit } from 'yaml';
-import { openFile } from '../fs/open-file.ts';
+import { openFile } from '../runtime/fs/open-file.ts';
 import { dataOf, parseYaml } from './document.ts';
 import { Draft, dotted, type Path, put } from './draft.ts';
 import { type ConfigCode, ConfigError, type ConfigIssue, type Origin } from './issue.ts';

@@ -1,5 +1,5 @@
 /** Shorthands for the common kinds of settings. */
-import type { JsonSchema } from '../plugin/schema.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
 
 export const port = (fallback: number, what: string): JsonSchema => ({
   type: 'integer',

@@ -1,14 +1,14 @@
-import { DEFAULT_REMOVE_AFTER_MS } from '../cluster/disposable-rows.ts';
-import { NODE_ROLES } from '../cluster/roles.ts';
-import type { JsonSchema } from '../plugin/schema.ts';
-import { TABLES_SCHEMA } from '../tables/config.ts';
-import { DEFAULT_INTERNAL_SHARDS, MAX_INTERNAL_SHARDS } from '../topics/internal.ts';
+import { NODE_ROLES } from '../broker/roles.ts';
+import { DEFAULT_REMOVE_AFTER_MS } from '../membership/disposable-rows.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
+import { DEFAULT_INTERNAL_SHARDS, MAX_INTERNAL_SHARDS } from '../settings/internal.ts';
 import { ACCESS_SCHEMA } from './access-schema.ts';
 import { CLUSTER_SCHEMA } from './cluster-schema.ts';
 import { INSECURE_SCHEMA } from './insecure-schema.ts';
 import { META_SCHEMA } from './meta-schema.ts';
 import { duration, port, section, size } from './schema-builders.ts';
 import { SOURCE_SCHEMA } from './sources-schema.ts';
+import { TABLES_SCHEMA } from './tables-schema.ts';
 import { TLS_SCHEMA } from './tls-schema.ts';
 import { TOPIC_SETTINGS, topicOverrides } from './topic-schema.ts';
 

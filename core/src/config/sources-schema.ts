@@ -1,4 +1,4 @@
-import type { JsonSchema } from '../plugin/schema.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
 import { type Draft, dotted } from './draft.ts';
 import type { ConfigIssue } from './issue.ts';
 import { duration } from './schema-builders.ts';

@@ -1,5 +1,5 @@
+import { parseUnit } from '../runtime/units.ts';
 import type { ConfigCode } from './issue.ts';
-import { parseUnit } from './units.ts';
 
 /** A problem in a piece of text, and its character offset. */
 export interface TextProblem {

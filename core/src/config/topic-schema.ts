@@ -1,8 +1,8 @@
 import { NO_ARCHIVE } from '../adapter.ts';
-import type { JsonSchema } from '../plugin/schema.ts';
-import { MAX_TABLE_EVERY_MS, MIN_TABLE_EVERY_MS } from '../tables/settings.ts';
-import { DEFAULT_MESSAGE_BYTES } from '../topics/policy.ts';
-import { DEFAULT_KEEP_LOCAL_MS, MAX_COLDER_TIERS } from '../topics/tiers.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
+import { DEFAULT_MESSAGE_BYTES } from '../settings/policy.ts';
+import { MAX_TABLE_EVERY_MS, MIN_TABLE_EVERY_MS } from '../settings/tables/settings.ts';
+import { DEFAULT_KEEP_LOCAL_MS, MAX_COLDER_TIERS } from '../settings/tiers.ts';
 import { duration, orNever, section, size } from './schema-builders.ts';
 
 /**

@@ -1,6 +1,6 @@
-import type { JsonSchema } from '../plugin/schema.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
+import { parseNumber, parseUnit } from '../runtime/units.ts';
 import { isObject, type Json } from './draft.ts';
-import { parseNumber, parseUnit } from './units.ts';
 
 type Step = string | number;
 

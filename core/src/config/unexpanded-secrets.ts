@@ -1,4 +1,4 @@
-import type { JsonSchema } from '../plugin/schema.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
 import type { Config } from './config.ts';
 import { type Draft, dotted, isObject, type Path, type Problem, pointer } from './draft.ts';
 import type { ConfigIssue } from './issue.ts';

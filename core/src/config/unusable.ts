@@ -1,10 +1,11 @@
 /**
  * Finds values that match their schema but cannot work. The `check` command fails on them; `start` warns and continues.
  */
-import { RobustError } from '../errors.ts';
+
 import { hasMinimumDuration } from '../guard/minimum-duration.ts';
+import { RobustError } from '../runtime/errors.ts';
+import { globMatches } from '../settings/settings.ts';
 import { checkPolicyPart } from '../topics/check-policy.ts';
-import { globMatches } from '../topics/settings.ts';
 import type { Config } from './config.ts';
 import { dotted, type Path } from './draft.ts';
 import { formatIssues } from './formats.ts';

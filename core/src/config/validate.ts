@@ -1,7 +1,9 @@
 import { Ajv, type ErrorObject, type ValidateFunction } from 'ajv';
-import { errorMessage } from '../error-message.ts';
-import { RobustError } from '../errors.ts';
-import type { JsonSchema } from '../plugin/schema.ts';
+import { errorMessage } from '../runtime/error-message.ts';
+import { RobustError } from '../runtime/errors.ts';
+import type { JsonSchema } from '../runtime/json-schema.ts';
+import { didYouMean, suggest } from '../runtime/suggest.ts';
+import { formatUnit, UNIT_EXAMPLES, type Unit } from '../runtime/units.ts';
 import { type Draft, dotted, isObject, type Json, type Path } from './draft.ts';
 import { schemaFailureCause } from './formats.ts';
 import type { ConfigCode, ConfigIssue } from './issue.ts';
@@ -9,9 +11,7 @@ import { pathFlaw } from './local-path.ts';
 import { accidentalKeyHint, mismatchHint, neverHint } from './mismatch.ts';
 import { narrowSchema } from './narrow-schema.ts';
 import { CORE_SCHEMA } from './schema.ts';
-import { didYouMean, suggest } from './suggest.ts';
 import { applyTypes } from './typed-values.ts';
-import { formatUnit, UNIT_EXAMPLES, type Unit } from './units.ts';
 import { printableValue } from './variables.ts';
 
 /**

@@ -1,8 +1,8 @@
 import type { Nodes } from '../broker/nodes.ts';
-import type { NodeTraits, RegisteredNode } from '../cluster/roles.ts';
-import type { DirectoryMarker } from '../fs/directory-marker.ts';
+import type { NodeTraits, RegisteredNode } from '../broker/roles.ts';
 import type { Meta } from '../meta/port.ts';
-import type { Clock, FileSystem, Logger, Metrics, Random } from '../world.ts';
+import type { DirectoryMarker } from '../runtime/fs/directory-marker.ts';
+import type { Clock, FileSystem, Logger, Metrics, Random } from '../runtime/world.ts';
 import type { SegmentUsage } from './cost.ts';
 
 /** The environment of one engine instance. An engine must get time, randomness, files and names only from here. */

@@ -1,6 +1,6 @@
 /** Optional: for engines that keep replicas on the nodes of the cluster. */
 
-import type { RegisteredNode } from '../cluster/roles.ts';
+import type { RegisteredNode } from '../broker/roles.ts';
 import type { SegmentConfigs } from './maintenance.ts';
 import type { CreateOptions, SegmentId } from './segment.ts';
 

@@ -1,5 +1,5 @@
 import type { EngineHealth } from '../engine.ts';
-import type { StorageError } from '../errors.ts';
+import type { StorageError } from '../runtime/errors.ts';
 
 /** For `/readyz` and `status`. */
 export interface StorageStatus {

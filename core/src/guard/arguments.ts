@@ -3,7 +3,7 @@ import { checkShape, MAX_OFFSET } from '../batch/check.ts';
 import { int32At, int64At, int64Of } from '../batch/fields.ts';
 import { BATCH_HEADER_BYTES, BATCH_LOG_OVERHEAD, BATCH_MAGIC, CODECS } from '../batch/header.ts';
 import { MAX_STATE_BYTES } from '../engine.ts';
-import { StorageError } from '../errors.ts';
+import { StorageError } from '../runtime/errors.ts';
 
 /** Page size of `list`. */
 export const MAX_LIST = 10_000;

@@ -1,5 +1,5 @@
 import type { EngineHealth } from '../engine.ts';
-import type { Clock, Timer } from '../world.ts';
+import type { Clock, Timer } from '../runtime/world.ts';
 
 /**
  * How often a changed health detail is logged. The detail changes with each failed request, so the first is logged

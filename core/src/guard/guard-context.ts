@@ -1,5 +1,5 @@
-import { isStorageError, type StorageCode, StorageError } from '../errors.ts';
-import type { Clock, Counter, Histogram, Metrics } from '../world.ts';
+import { isStorageError, type StorageCode, StorageError } from '../runtime/errors.ts';
+import type { Clock, Counter, Histogram, Metrics } from '../runtime/world.ts';
 
 export interface GuardOptions {
   /** The instance's name, used in metric labels and messages. */

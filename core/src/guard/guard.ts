@@ -19,7 +19,7 @@ import type {
   StorageEngine,
 } from '../engine.ts';
 import { MAX_STATE_BYTES } from '../engine.ts';
-import { StorageError } from '../errors.ts';
+import { StorageError } from '../runtime/errors.ts';
 import {
   checkCount,
   checkEpoch,

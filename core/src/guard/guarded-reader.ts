@@ -1,6 +1,6 @@
 import type { SegmentOffsets, SegmentRead, SegmentReader, SegmentState } from '../engine.ts';
 import { MAX_STATE_BYTES } from '../engine.ts';
-import { StorageError } from '../errors.ts';
+import { StorageError } from '../runtime/errors.ts';
 import { checkCount, checkOffset, invalid } from './arguments.ts';
 import type { GuardContext } from './guard-context.ts';
 import { type ReadVerdict, verifyRead } from './verify-read.ts';

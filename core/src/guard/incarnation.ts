@@ -1,8 +1,8 @@
 import type { EngineDefinition } from '../engine.ts';
-import { StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowCodec } from '../meta/row.ts';
-import type { Random } from '../world.ts';
+import { StorageError } from '../runtime/errors.ts';
+import type { Random } from '../runtime/world.ts';
 
 /** The Meta row `instances/<name>`, which identifies an engine instance. */
 interface InstanceRow {

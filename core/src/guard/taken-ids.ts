@@ -1,6 +1,6 @@
-import { KeyedLock } from '../async/keyed-lock.ts';
 import type { ExistingSegment, IngestResult, SegmentId } from '../engine.ts';
-import { isStorageError, StorageError } from '../errors.ts';
+import { KeyedLock } from '../runtime/async/keyed-lock.ts';
+import { isStorageError, StorageError } from '../runtime/errors.ts';
 
 /**
  * Serializes `create` and `ingest` per id, for engines that implement `existing`. Only unused ids reach the engine, and

@@ -1,7 +1,7 @@
 import { checkBatch, forEachBatch, headerDigest } from '../batch/check.ts';
 import { nextOffset } from '../batch/header.ts';
 import type { IngestOptions, IngestResult } from '../engine.ts';
-import { StorageError } from '../errors.ts';
+import { StorageError } from '../runtime/errors.ts';
 import { invalid } from './arguments.ts';
 
 /** Passes chunks to an engine's `ingest`, validates each batch, and computes the result that the engine must return. */

@@ -1,7 +1,7 @@
 import { checkShape, crcOf } from '../batch/check.ts';
 import { int32At, int64At, uint32At } from '../batch/fields.ts';
 import { BATCH_HEADER_BYTES } from '../batch/header.ts';
-import { isStorageError, StorageError } from '../errors.ts';
+import { isStorageError, StorageError } from '../runtime/errors.ts';
 
 export interface ReadExpectation {
   readonly segment: string;

@@ -3,14 +3,14 @@
  * storage layer, so every module listed here must be small and free of libraries. It is not public API.
  */
 
-export { ROLES, RULE_OPERATIONS, RULE_RESOURCES } from '../access.ts';
-export { sleep } from '../async/sleep.ts';
-export { hasRole, NODE_ROLES } from '../cluster/roles.ts';
+export { ROLES, RULE_OPERATIONS, RULE_RESOURCES } from '../broker/access.ts';
+export { hasRole, NODE_ROLES } from '../broker/roles.ts';
 export { ConfigError } from '../config/issue.ts';
 export { redactUrl } from '../config/redact-url.ts';
-export { didYouMean } from '../config/suggest.ts';
 export { decodeText } from '../config/text.ts';
-export { ambiguityHint, formatUnit, parseUnit } from '../config/units.ts';
-export { DAMAGE_CODES, describeError, errorToJson, messageWithHint, RobustError } from '../errors.ts';
-export { openFile } from '../fs/open-file.ts';
-export { systemClock } from '../system.ts';
+export { sleep } from '../runtime/async/sleep.ts';
+export { DAMAGE_CODES, describeError, errorToJson, messageWithHint, RobustError } from '../runtime/errors.ts';
+export { openFile } from '../runtime/fs/open-file.ts';
+export { didYouMean } from '../runtime/suggest.ts';
+export { systemClock } from '../runtime/system.ts';
+export { ambiguityHint, formatUnit, parseUnit } from '../runtime/units.ts';

@@ -1,2 +1,2 @@
 /** For worker threads. It is not public API. */
-export { ask, type JobRequest, onRequest, respond, serveJobs, startStep } from '../async/job-worker.ts';
+export { ask, type JobRequest, onRequest, respond, serveJobs, startStep } from '../runtime/async/job-worker.ts';

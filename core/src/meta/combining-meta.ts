@@ -1,4 +1,4 @@
-import type { Random } from '../world.ts';
+import type { Random } from '../runtime/world.ts';
 import { META_LIMITS, type Meta, type MetaCommitResult, type MetaMutation } from './port.ts';
 
 /** A mutation with a larger row is sent alone. Smaller ones cannot add up to `META_LIMITS.bytes`. */

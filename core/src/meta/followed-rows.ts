@@ -1,6 +1,6 @@
-import { sleep } from '../async/sleep.ts';
-import { isStorageError, StorageError } from '../errors.ts';
-import type { Clock, Logger, Random } from '../world.ts';
+import { sleep } from '../runtime/async/sleep.ts';
+import { isStorageError, StorageError } from '../runtime/errors.ts';
+import type { Clock, Logger, Random } from '../runtime/world.ts';
 import { META_LIMITS, type Meta, type MetaGuard } from './port.ts';
 import type { RowCodec } from './row.ts';
 import { pagesOf } from './rows-of.ts';

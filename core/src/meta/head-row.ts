@@ -1,6 +1,6 @@
-import { Condition } from '../async/condition.ts';
-import { settlesWithin } from '../async/timeout.ts';
-import type { Clock } from '../world.ts';
+import { Condition } from '../runtime/async/condition.ts';
+import { settlesWithin } from '../runtime/async/timeout.ts';
+import type { Clock } from '../runtime/world.ts';
 import { FollowedRows, type FollowedRowsOptions } from './followed-rows.ts';
 
 export interface HeadRowOptions {

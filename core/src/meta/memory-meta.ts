@@ -1,4 +1,4 @@
-import { countWhile } from '../search.ts';
+import { countWhile } from '../runtime/search.ts';
 import {
   checkMutation,
   META_LIMITS,

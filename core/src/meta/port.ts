@@ -3,7 +3,7 @@
  * node, and by Raft or etcd in a cluster. A call can be slow or fail with an unknown outcome, so the data path never
  * makes one per record.
  */
-import { StorageError } from '../errors.ts';
+import { StorageError } from '../runtime/errors.ts';
 
 export const META_LIMITS = {
   /** Maximum operations (guards, puts and deletes) per commit. */

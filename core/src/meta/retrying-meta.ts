@@ -1,6 +1,6 @@
-import { Backoff } from '../async/backoff.ts';
-import { isStorageError, StorageError } from '../errors.ts';
-import type { Clock } from '../world.ts';
+import { Backoff } from '../runtime/async/backoff.ts';
+import { isStorageError, StorageError } from '../runtime/errors.ts';
+import type { Clock } from '../runtime/world.ts';
 import type { Meta, MetaCommitResult, MetaEntry, MetaMutation } from './port.ts';
 import { rowsOf } from './rows-of.ts';
 

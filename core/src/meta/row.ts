@@ -2,7 +2,7 @@
  * The encoding of core's rows in Meta: the magic `RM`, a format version, a kind, then JSON. Each kind has one codec, so
  * a row is never read as another kind, and an older binary rejects a newer row instead of dropping fields.
  */
-import { StorageError } from '../errors.ts';
+import { StorageError } from '../runtime/errors.ts';
 
 export interface RowCodec<Row> {
   encode(row: Row): Uint8Array;

@@ -7,7 +7,7 @@
  *     // the host stores outcome.commits
  *     settleMeta(entry, outcome, state); // the next entry sees it
  */
-import { StorageError } from '../errors.ts';
+import { StorageError } from '../runtime/errors.ts';
 import type { MetaCommitResult, MetaEvent, MetaMutation } from './port.ts';
 
 /**

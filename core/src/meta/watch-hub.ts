@@ -1,5 +1,5 @@
-import { StorageError } from '../errors.ts';
-import { countWhile } from '../search.ts';
+import { StorageError } from '../runtime/errors.ts';
+import { countWhile } from '../runtime/search.ts';
 import type { MetaEvent } from './port.ts';
 
 interface Commit {

@@ -1,9 +1,9 @@
 /** The age of copied records. Kafka counts it from their timestamps, and a source of ours from their arrival. */
 import type { Topic } from '../adapter.ts';
 import type { BatchHeader } from '../batch/header.ts';
-import type { SegmentRow } from '../shard/chain.ts';
-import { hasOwnRetentionTime } from './settings.ts';
-import type { Arrival, TopicMirror } from './state.ts';
+import type { SegmentRow } from '../chain/chain.ts';
+import { hasOwnRetentionTime } from '../topics/mirrored/settings.ts';
+import type { Arrival, TopicMirror } from '../topics/mirrored/state.ts';
 
 /** On a former mirror that was restored from an archive: wall time in ms. */
 const RETAINED_SINCE = 'robust.retained-since';

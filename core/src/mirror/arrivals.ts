@@ -1,7 +1,7 @@
 import type { Shard } from '../adapter.ts';
 import { LogShard } from '../shard/shard.ts';
+import type { Arrival } from '../topics/mirrored/state.ts';
 import { retentionDates } from './ages.ts';
-import type { Arrival } from './state.ts';
 
 /** The source's side: the times from which retention counts for the offsets in `[from, to)` of an open shard. */
 export function arrivalsOf(shard: Shard, from: number, to: number): Arrival[] {

@@ -1,10 +1,10 @@
 /** Pure functions on the batches of a source. */
 import { checkBatch } from '../batch/check.ts';
 import { type BatchHeader, isControl, nextOffset } from '../batch/header.ts';
-import { StorageError } from '../errors.ts';
+import { endingOf, transactionOf } from '../batch/transactions/control-batch.ts';
+import type { EpochStart } from '../chain/chain.ts';
 import { checkOffset } from '../guard/arguments.ts';
-import type { EpochStart } from '../shard/chain.ts';
-import { endingOf, transactionOf } from '../transactions/control-batch.ts';
+import { StorageError } from '../runtime/errors.ts';
 import type { CopyDate } from './ages.ts';
 
 /** More than the copies in flight can span. If they do, the source's epoch is unknown after a crash. */

@@ -1,19 +1,19 @@
 import { isDeepStrictEqual } from 'node:util';
 import { nextOffset } from '../batch/header.ts';
-import { timeToStore } from '../deletion-clock.ts';
-import { StorageError } from '../errors.ts';
+import { type BegunTransaction, MAX_ABORTED } from '../batch/transactions/aborted.ts';
+import type { MirrorHead } from '../chain/chain.ts';
 import { checkOffset } from '../guard/arguments.ts';
-import { AppendEntry } from '../shard/append-entry.ts';
-import { AppendPromise } from '../shard/append-listener.ts';
-import type { MirrorHead } from '../shard/chain.ts';
+import { timeToStore } from '../runtime/deletion-clock.ts';
+import { StorageError } from '../runtime/errors.ts';
+import { maxBatchBytesOf } from '../settings/tiers.ts';
 import type { LogParts } from '../shard/log-parts.ts';
-import { maxBatchBytesOf } from '../topics/tiers.ts';
-import { type BegunTransaction, MAX_ABORTED } from '../transactions/aborted.ts';
+import { AppendEntry } from '../shard/write/append-entry.ts';
+import { AppendPromise } from '../shard/write/append-listener.ts';
+import { checkMirrorEngines } from '../topics/mirrored/refusal.ts';
+import type { CopyOptions, MirrorPosition } from '../topics/mirrored/state.ts';
 import { CopyDates } from './ages.ts';
 import { type CopiedBatch, checkCopies, epochsWith, isDense, piecesOf } from './copied-batches.ts';
 import { LogEnd } from './log-end.ts';
-import { checkMirrorEngines } from './refusal.ts';
-import type { CopyOptions, MirrorPosition } from './state.ts';
 
 const MAX_APPEND_BYTES = 1024 * 1024;
 /** A segment is sealed by its committed aborts, so those in flight can take it past `MAX_ABORTED`. */

@@ -1,14 +1,14 @@
 import { patchOffsetAndEpoch } from '../batch/header.ts';
-import { deletionTime, timeToStore } from '../deletion-clock.ts';
-import { StorageError } from '../errors.ts';
-import { ShardState } from '../producer-state/shard-state.ts';
-import type { SegmentRow } from '../shard/chain.ts';
+import type { BegunTransaction } from '../batch/transactions/aborted.ts';
+import type { SegmentRow } from '../chain/chain.ts';
+import { deletionTime, timeToStore } from '../runtime/deletion-clock.ts';
+import { StorageError } from '../runtime/errors.ts';
 import type { ChainChange } from '../shard/chain-store.ts';
 import { instanceOf } from '../shard/environment.ts';
 import type { LogParts } from '../shard/log-parts.ts';
-import { gapAfter, sealedRow } from '../shard/recovery.ts';
-import { storeCopy } from '../shard/rewrite.ts';
-import type { BegunTransaction } from '../transactions/aborted.ts';
+import { ShardState } from '../shard/state/shard-state.ts';
+import { storeCopy } from '../shard/upkeep/rewrite.ts';
+import { gapAfter, sealedRow } from '../shard/write/recovery.ts';
 import { type CopiedBatch, piecesOf } from './copied-batches.ts';
 import { resetRow, resetState } from './reset.ts';
 

@@ -1,22 +1,20 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Shard, StorageAdapter, Topic } from '../adapter.ts';
-import { deletionTime } from '../deletion-clock.ts';
-import { isStorageError, StorageError } from '../errors.ts';
+import type { MirrorHead } from '../chain/chain.ts';
+import { CHAINS, headCodec, headKey } from '../chain/chain.ts';
+import type { Shards } from '../cluster/shards.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import type { MirrorHead } from '../shard/chain.ts';
-import { CHAINS, headCodec, headKey } from '../shard/chain.ts';
+import { deletionTime } from '../runtime/deletion-clock.ts';
+import { isStorageError, StorageError } from '../runtime/errors.ts';
+import { servicesOf } from '../runtime/shared-services.ts';
+import { getTopicHold } from '../settings/hold.ts';
+import { resolveSettings, valueAt } from '../settings/settings.ts';
+import { maxBatchBytesOf } from '../settings/tiers.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
-import { heldFrom, rowsPastRetention, trimTo } from '../shard/retention.ts';
-import type { Shards } from '../shard/shards.ts';
-import { servicesOf } from '../shared-services.ts';
+import { heldFrom, rowsPastRetention, trimTo } from '../shard/upkeep/retention.ts';
 import type { TopicChanges } from '../topics/changes.ts';
-import { getTopicHold } from '../topics/hold.ts';
-import { resolveSettings, valueAt } from '../topics/settings.ts';
-import { retiredKey, type TopicTable, topicCodec } from '../topics/table.ts';
-import { maxBatchBytesOf } from '../topics/tiers.ts';
-import { promotedRow } from './promoted-row.ts';
-import { followsLogStart, rememberCompaction } from './settings.ts';
+import { followsLogStart, rememberCompaction } from '../topics/mirrored/settings.ts';
 import type {
   CopyOptions,
   MirrorOrigin,
@@ -29,7 +27,9 @@ import type {
   SourceDetails,
   SourceSettings,
   TopicMirror,
-} from './state.ts';
+} from '../topics/mirrored/state.ts';
+import { retiredKey, type TopicTable, topicCodec } from '../topics/table.ts';
+import { promotedRow } from './promoted-row.ts';
 import { uncopiedState } from './uncopied-state.ts';
 
 // Not public API. Members that are marked as internal would be hidden from our other packages too.

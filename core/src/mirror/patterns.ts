@@ -1,5 +1,5 @@
-import { queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from '../topics/separate-queues.ts';
-import { globMatches } from '../topics/settings.ts';
+import { queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from '../settings/separate-queues.ts';
+import { globMatches } from '../settings/settings.ts';
 
 /**
  * Whether a source's `topics` or `groups` select the name. A pattern with a leading `!` excludes, in any position. The

@@ -1,11 +1,11 @@
 import type { TopicSettings } from '../adapter.ts';
-import type { MirrorHead } from '../shard/chain.ts';
-import { getTopicHold, holdAnnotations } from '../topics/hold.ts';
-import { mergeOverrides } from '../topics/settings.ts';
+import type { MirrorHead } from '../chain/chain.ts';
+import { getTopicHold, holdAnnotations } from '../settings/hold.ts';
+import { mergeOverrides } from '../settings/settings.ts';
+import { appliedRetention, hasOwnRetentionTime } from '../topics/mirrored/settings.ts';
+import type { TopicMirror } from '../topics/mirrored/state.ts';
 import type { TopicRow } from '../topics/table.ts';
 import { datedSince } from './ages.ts';
-import { appliedRetention, hasOwnRetentionTime } from './settings.ts';
-import type { TopicMirror } from './state.ts';
 
 /** Kafka's default. */
 const SOURCE_SEGMENT_BYTES = 2 ** 30;

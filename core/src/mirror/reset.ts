@@ -1,6 +1,6 @@
-import { ShardState } from '../producer-state/shard-state.ts';
-import type { SegmentRow } from '../shard/chain.ts';
-import { MAX_ABORTED } from '../transactions/aborted.ts';
+import { MAX_ABORTED } from '../batch/transactions/aborted.ts';
+import type { SegmentRow } from '../chain/chain.ts';
+import { ShardState } from '../shard/state/shard-state.ts';
 
 /** The state without any producer, and without the open transactions of `aborted`. */
 export function resetState(state: ShardState, aborted: readonly number[]): ShardState {

@@ -1,4 +1,4 @@
-import type { MirrorRow, MirrorStop } from './state.ts';
+import type { MirrorRow, MirrorStop } from '../topics/mirrored/state.ts';
 
 const RESTORED: MirrorStop = {
   cause: 'restored',

@@ -2,7 +2,7 @@ import type { AppendResult, Shard } from '../adapter.ts';
 import { isLogAppendTime, readHeader } from '../batch/header.ts';
 import { decodeRecordsAsync } from '../batch/records.ts';
 import { hasSameContent } from '../batch/same-content.ts';
-import { isStorageError, StorageError } from '../errors.ts';
+import { isStorageError, StorageError } from '../runtime/errors.ts';
 import { MIN_JUMP } from '../topics/producer-ids.ts';
 
 /**

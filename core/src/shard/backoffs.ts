@@ -1,4 +1,4 @@
-import { isStorageError } from '../errors.ts';
+import { isStorageError } from '../runtime/errors.ts';
 
 const BACKOFF = { firstMs: 10_000, maxMs: 600_000 };
 /** For transient errors, such as a store that is briefly unavailable. */

@@ -1,11 +1,3 @@
-import { Backoff } from '../async/backoff.ts';
-import { sleep } from '../async/sleep.ts';
-import { notOwner } from '../cluster/errors.ts';
-import { OWNERS, type OwnerRow, ownerCodec, shardName } from '../cluster/rows.ts';
-import { StorageError } from '../errors.ts';
-import type { Meta, MetaMutation } from '../meta/port.ts';
-import { rowsOf } from '../meta/rows-of.ts';
-import type { Clock, Random } from '../world.ts';
 import {
   chainPrefix,
   type HeadRow,
@@ -16,7 +8,15 @@ import {
   type SegmentRow,
   segmentCodec,
   segmentKey,
-} from './chain.ts';
+} from '../chain/chain.ts';
+import { notOwner } from '../membership/errors.ts';
+import { OWNERS, type OwnerRow, ownerCodec, shardName } from '../membership/rows.ts';
+import type { Meta, MetaMutation } from '../meta/port.ts';
+import { rowsOf } from '../meta/rows-of.ts';
+import { Backoff } from '../runtime/async/backoff.ts';
+import { sleep } from '../runtime/async/sleep.ts';
+import { StorageError } from '../runtime/errors.ts';
+import type { Clock, Random } from '../runtime/world.ts';
 
 export interface ChainChange {
   readonly head?: Partial<HeadRow>;

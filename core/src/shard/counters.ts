@@ -1,4 +1,4 @@
-import type { Metrics } from '../world.ts';
+import type { Metrics } from '../runtime/world.ts';
 import type { ShardCounters } from './environment.ts';
 
 export function storageCounters(metrics: Metrics): ShardCounters {

@@ -1,23 +1,23 @@
 import type { Topic } from '../adapter.ts';
-import type { Cluster } from '../cluster/cluster.ts';
-import { lostWithNodeError, nodeDown } from '../cluster/errors.ts';
-import { disposableDiskError } from '../cluster/local-topics.ts';
+import type { SegmentRow } from '../chain/chain.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import type { SegmentReader } from '../engine.ts';
-import { StorageError } from '../errors.ts';
+import type { Cluster } from '../membership/cluster.ts';
+import { lostWithNodeError, nodeDown } from '../membership/errors.ts';
+import { disposableDiskError } from '../membership/local-topics.ts';
 import type { Meta } from '../meta/port.ts';
-import type { SnapshotPause } from '../snapshot/pause.ts';
-import type { StorageOptions, StorageTuning } from '../storage-options.ts';
-import type { Holds } from '../topics/hold.ts';
-import type { Deadlines } from '../wait/deadlines.ts';
-import type { Counter } from '../world.ts';
-import type { AppendFences, AppendingLog } from './append-fences.ts';
-import type { AppendGuards } from './append-guards.ts';
-import type { SegmentRow } from './chain.ts';
-import type { ColdReads } from './cold-reads.ts';
-import type { DispatchTurns } from './dispatch-turns.ts';
-import type { ReaderCache } from './reader-cache.ts';
+import { StorageError } from '../runtime/errors.ts';
+import type { Counter } from '../runtime/world.ts';
+import type { Holds } from '../settings/hold.ts';
+import type { SnapshotPause } from '../storage/snapshot-pause.ts';
+import type { StorageOptions, StorageTuning } from './options.ts';
+import type { ColdReads } from './read/cold-reads.ts';
+import type { Deadlines } from './read/deadlines.ts';
+import type { ReaderCache } from './read/reader-cache.ts';
 import type { SpaceShortage } from './space-shortage.ts';
+import type { AppendFences, AppendingLog } from './write/append-fences.ts';
+import type { AppendGuards } from './write/append-guards.ts';
+import type { DispatchTurns } from './write/dispatch-turns.ts';
 
 /** What all shards of a node share. */
 export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'policy' | 'busy'> {

@@ -1,5 +1,5 @@
-import { errorMessage } from '../error-message.ts';
-import { DAMAGE_CODES, isStorageError, StorageError } from '../errors.ts';
+import { errorMessage } from '../runtime/error-message.ts';
+import { DAMAGE_CODES, isStorageError, StorageError } from '../runtime/errors.ts';
 
 /** Converts any thrown value to a `StorageError`. */
 export function asStorageError(error: unknown, where: string): StorageError {

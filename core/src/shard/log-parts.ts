@@ -1,11 +1,11 @@
 import type { TransactionEnd } from '../adapter.ts';
-import type { StorageError } from '../errors.ts';
-import type { WaitSet } from '../wait/waiter.ts';
-import type { AppendEntry } from './append-entry.ts';
+import type { StorageError } from '../runtime/errors.ts';
 import type { ChainRows } from './chain-rows.ts';
-import type { Dispatcher } from './dispatcher.ts';
 import type { LogState } from './log-state.ts';
 import type { LogView } from './log-view.ts';
+import type { WaitSet } from './read/waiter.ts';
+import type { AppendEntry } from './write/append-entry.ts';
+import type { Dispatcher } from './write/dispatcher.ts';
 
 /** The internals that a log shares only with the classes that drive its phases. */
 export interface LogParts {

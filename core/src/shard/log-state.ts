@@ -6,10 +6,10 @@
  *     ready, rolling -> recovering -> ready            writer-recovery.ts
  *     any -> stopped
  */
-import { Condition } from '../async/condition.ts';
-import { ShardState } from '../producer-state/shard-state.ts';
-import type { Appended } from '../storage-options.ts';
-import type { OpenSegment } from './open-segment.ts';
+import { Condition } from '../runtime/async/condition.ts';
+import type { Appended } from './options.ts';
+import { ShardState } from './state/shard-state.ts';
+import type { OpenSegment } from './write/open-segment.ts';
 
 export type Phase = 'new' | 'loading' | 'idle' | 'acquiring' | 'ready' | 'rolling' | 'recovering' | 'stopped';
 

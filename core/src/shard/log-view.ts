@@ -1,14 +1,14 @@
 import type { Isolation, Topic } from '../adapter.ts';
-import type { StorageError } from '../errors.ts';
+import type { SegmentRow } from '../chain/chain.ts';
+import type { StorageError } from '../runtime/errors.ts';
 import type { Backoffs } from './backoffs.ts';
-import type { SegmentRow } from './chain.ts';
-import type { ChainRecorder } from './chain-recorder.ts';
 import type { ChainRows } from './chain-rows.ts';
 import type { ChainChange, ChainStore } from './chain-store.ts';
-import type { Copies } from './copies.ts';
 import type { ShardEnvironment } from './environment.ts';
 import type { Phase } from './log-state.ts';
-import type { OpenSegment } from './open-segment.ts';
+import type { Copies } from './upkeep/copies.ts';
+import type { ChainRecorder } from './write/chain-recorder.ts';
+import type { OpenSegment } from './write/open-segment.ts';
 
 /** The part of a `ShardLog` that reads, retention, moves and rewrites use. `ShardLog` documents the members. */
 export interface LogView {

@@ -4,9 +4,9 @@
  */
 import type { Isolation, Shard } from '../adapter.ts';
 import type { Allocate } from '../engine/built-in-writer.ts';
-import type { AppendListener } from './append-listener.ts';
-import { type RecentRead, readRecentOf } from './reading.ts';
+import { type RecentRead, readRecentOf } from './read/reading.ts';
 import { LogShard } from './shard.ts';
+import type { AppendListener } from './write/append-listener.ts';
 
 const NO_OPTIONS = {};
 

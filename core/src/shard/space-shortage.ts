@@ -1,6 +1,6 @@
-import type { Cluster } from '../cluster/cluster.ts';
 import type { EngineInstance } from '../engine/instance.ts';
-import type { Clock } from '../world.ts';
+import type { Cluster } from '../membership/cluster.ts';
+import type { Clock } from '../runtime/world.ts';
 
 /** The first deletion ends the state `full`. Without this delay, producers would fill the disk again at once. */
 const LINGER_MS = 30_000;

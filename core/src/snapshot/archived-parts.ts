@@ -1,9 +1,9 @@
 /** Reads the parts of one shard that a restore copies from the archives. */
 import { writeCrc } from '../batch/check.ts';
 import { isControl, isTransactional, NO_PRODUCER, writeHeader } from '../batch/header.ts';
-import type { Range } from '../shard/readable.ts';
-import { AbortedIndex, abortedInArchive } from '../transactions/aborted.ts';
-import { endingOf, transactionOf } from '../transactions/control-batch.ts';
+import { AbortedIndex, abortedInArchive } from '../batch/transactions/aborted.ts';
+import { endingOf, transactionOf } from '../batch/transactions/control-batch.ts';
+import type { Range } from '../shard/read/readable.ts';
 import type { Trim } from './live-archives.ts';
 import type { PlannedShard, RestoreArchives } from './restore-archives.ts';
 import type { Part } from './restore-plan.ts';

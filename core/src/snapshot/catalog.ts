@@ -1,8 +1,8 @@
 /** Lists the snapshots in a store, across all clusters that use it. */
 import { describeClusters } from '../archive/describe-clusters.ts';
-import { collect } from '../async/collect.ts';
 import type { BlobStore } from '../engine.ts';
-import { isStorageError, RobustError, StorageError } from '../errors.ts';
+import { collect } from '../runtime/async/collect.ts';
+import { isStorageError, RobustError, StorageError } from '../runtime/errors.ts';
 import { SnapshotFolder, unknownSnapshot } from './folder.ts';
 import { SCHEDULED_NAME, type SnapshotManifest, timeOfName } from './format.ts';
 

@@ -11,10 +11,10 @@
  * The end is the committed offset. The last stable offset could be below the positions of consumers that read
  * uncommitted records, or between a committed record and its marker.
  */
-import { sleep } from '../async/sleep.ts';
-import { RobustError } from '../errors.ts';
-import type { Clock } from '../world.ts';
-import { MAX_HOLD_MS, type PauseRequest, type PauseResponse, type ShardEnd } from './pause.ts';
+import { sleep } from '../runtime/async/sleep.ts';
+import { RobustError } from '../runtime/errors.ts';
+import type { Clock } from '../runtime/world.ts';
+import { MAX_HOLD_MS, type PauseRequest, type PauseResponse, type ShardEnd } from '../storage/snapshot-pause.ts';
 
 /** Sends a request to every live node. */
 export type AskNodes = (request: PauseRequest) => Promise<readonly PauseResponse[]>;

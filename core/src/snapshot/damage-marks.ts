@@ -5,7 +5,7 @@
  * A damaged manifest or list hides the files that it names, so their whole folder is marked: `data` or `packs`.
  */
 import type { BlobStore } from '../engine.ts';
-import { isStorageError, RobustError } from '../errors.ts';
+import { isStorageError, RobustError } from '../runtime/errors.ts';
 
 const PREFIX = '_damaged-';
 

@@ -9,9 +9,9 @@
  */
 
 import { createHash, subtle } from 'node:crypto';
-import { collect } from '../async/collect.ts';
 import type { BlobStore } from '../engine.ts';
-import { isStorageError, RobustError } from '../errors.ts';
+import { collect } from '../runtime/async/collect.ts';
+import { isStorageError, RobustError } from '../runtime/errors.ts';
 import { DamageMarks, isDamage } from './damage-marks.ts';
 import {
   type BlobRef,

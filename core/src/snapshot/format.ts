@@ -1,9 +1,9 @@
 /** The snapshot format, as described in README.md. This file does no I/O. */
 import { createHash } from 'node:crypto';
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
-import { RobustError, StorageError } from '../errors.ts';
-import type { MirrorRow, Promoted } from '../mirror/state.ts';
-import type { GapOutcomes } from '../transactions/aborted.ts';
+import type { GapOutcomes } from '../batch/transactions/aborted.ts';
+import { RobustError, StorageError } from '../runtime/errors.ts';
+import type { MirrorRow, Promoted } from '../topics/mirrored/state.ts';
 
 const MAGIC = 'robustmq snapshot';
 /** Only scheduled snapshots need version 2. */

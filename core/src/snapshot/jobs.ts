@@ -1,5 +1,5 @@
-import { Pace } from '../async/pace.ts';
-import type { Clock } from '../world.ts';
+import { Pace } from '../runtime/async/pace.ts';
+import type { Clock } from '../runtime/world.ts';
 
 /**
  * Processes up to `atOnce` items concurrently. After the first failure the others are aborted and awaited, so nothing

@@ -5,9 +5,9 @@ import { joinTiers, segmentsIn, tierLookup } from '../archive/join-tiers.ts';
 import type { ArchivedSegment } from '../archive/manifest.ts';
 import { archivedBatches } from '../archive/read-segments.ts';
 import type { RestoreOptions } from '../archive/restore.ts';
-import { isStorageError } from '../errors.ts';
-import { segmentIdPrefix } from '../shard/chain.ts';
-import type { AbortedIndex } from '../transactions/aborted.ts';
+import type { AbortedIndex } from '../batch/transactions/aborted.ts';
+import { segmentIdPrefix } from '../chain/chain.ts';
+import { isStorageError } from '../runtime/errors.ts';
 import type { Part, Unrestored } from './restore-plan.ts';
 import { type Batch, batchesIn } from './save-shard.ts';
 

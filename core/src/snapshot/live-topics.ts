@@ -1,13 +1,13 @@
 /** Reads the topics of a running cluster, which may be deleted or change their owners at any time. */
 import type { Topic, TopicOverrides } from '../adapter.ts';
-import { sleep } from '../async/sleep.ts';
-import { isStorageError, StorageError } from '../errors.ts';
+import { NAME_INDEX_TOPIC } from '../broker/internal-names.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import type { Storage } from '../storage-interface.ts';
-import { NAME_INDEX_TOPIC } from '../topics/internal-names.ts';
+import { sleep } from '../runtime/async/sleep.ts';
+import { isStorageError, StorageError } from '../runtime/errors.ts';
+import type { Clock } from '../runtime/world.ts';
+import type { Storage } from '../storage/interface.ts';
 import { TOPICS, topicCodec } from '../topics/table.ts';
-import type { Clock } from '../world.ts';
 import { snapshotDisturbedError } from './cut.ts';
 import type { SavedTopic } from './format.ts';
 

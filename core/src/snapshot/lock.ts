@@ -7,9 +7,9 @@
  * manifest, and after removing a lock of `prune` it waits until that process would have noticed.
  */
 
-import { sleep } from '../async/sleep.ts';
-import { RobustError } from '../errors.ts';
-import type { Clock, Random } from '../world.ts';
+import { sleep } from '../runtime/async/sleep.ts';
+import { RobustError } from '../runtime/errors.ts';
+import type { Clock, Random } from '../runtime/world.ts';
 import { isRefused } from './catalog.ts';
 import type { SnapshotFolder } from './folder.ts';
 

@@ -1,5 +1,5 @@
 /** Which cluster a restored one comes from, and which snapshot `--latest` and `--at` therefore mean. */
-import { RobustError } from '../errors.ts';
+import { RobustError } from '../runtime/errors.ts';
 import { allSnapshotsIn, around, foldersIn, isRefused, type ListedSnapshot, onlyFolder } from './catalog.ts';
 import type { SnapshotFolder } from './folder.ts';
 import type { Origin, SnapshotManifest } from './format.ts';

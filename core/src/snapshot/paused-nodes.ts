@@ -1,8 +1,8 @@
-import { sleep } from '../async/sleep.ts';
-import { isStorageError, RobustError } from '../errors.ts';
-import type { Clock, Random } from '../world.ts';
+import { sleep } from '../runtime/async/sleep.ts';
+import { isStorageError, RobustError } from '../runtime/errors.ts';
+import type { Clock, Random } from '../runtime/world.ts';
+import { PAUSE_LEASE_MS } from '../storage/snapshot-pause.ts';
 import { type AskNodes, snapshotDisturbedError } from './cut.ts';
-import { PAUSE_LEASE_MS } from './pause.ts';
 
 /**
  * Much shorter than the lease, so that a node that has just started learns of the pause before its first round of

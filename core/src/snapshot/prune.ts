@@ -2,9 +2,9 @@
  * Deletes snapshots: first their manifests, then the data that no other snapshot references. If interrupted, it leaves
  * data that the next run deletes.
  */
-import { Pace } from '../async/pace.ts';
-import { RobustError } from '../errors.ts';
-import type { Clock, Random } from '../world.ts';
+import { Pace } from '../runtime/async/pace.ts';
+import { RobustError } from '../runtime/errors.ts';
+import type { Clock, Random } from '../runtime/world.ts';
 import { isDamage, isMark, markedFiles } from './damage-marks.ts';
 import type { SnapshotFolder } from './folder.ts';
 import { PACK_NAME, SCHEDULED_NAME, SNAPSHOT_NAME, type SnapshotManifest } from './format.ts';

@@ -8,21 +8,21 @@ import { checkSegment } from '../archive/read-segments.ts';
 import { findLostSegments, putManifestRow } from '../archive/restore.ts';
 import { toSealedRow } from '../archive/restored-chain.ts';
 import { compareObjects, type OrphanObject } from '../archive/verify.ts';
-import { isStorageError } from '../errors.ts';
+import { NEW_HEAD, type SegmentRow } from '../chain/chain.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta } from '../meta/port.ts';
-import { NEW_HEAD, type SegmentRow } from '../shard/chain.ts';
-import { keptByEither } from '../takeover/resume-topic.ts';
-import { isInternal } from '../topics/internal.ts';
+import { isStorageError } from '../runtime/errors.ts';
+import type { Clock, Random } from '../runtime/world.ts';
+import { isInternal } from '../settings/internal.ts';
+import { mergeOverrides } from '../settings/settings.ts';
 import { restoreAnnotations } from '../topics/restored-start.ts';
-import { mergeOverrides } from '../topics/settings.ts';
-import type { Clock, Random } from '../world.ts';
 import { isUnreadable } from './catalog.ts';
 import type { SnapshotFolder } from './folder.ts';
 import type { SavedShard, SavedTopic } from './format.ts';
 import { type ArchiveTier, LiveArchives } from './live-archives.ts';
 import { isCompacted } from './live-topics.ts';
 import { type Part, planShard, type ShardPlan, type Unrestored, withoutDamage } from './restore-plan.ts';
+import { keptByEither } from './takeover/resume-topic.ts';
 
 /** For a restore that never reuses an offset or an id, and uses the archives. */
 export interface Continuation {

@@ -3,12 +3,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { NO_ARCHIVE, type TopicOverrides, type TopicSettings } from '../adapter.ts';
 import type { EngineInstance } from '../engine/instance.ts';
-import { NO_TABLE, TABLE_DIRECTORY, tableSettingsOf } from '../tables/settings.ts';
-import { internalEngine, isInternal } from '../topics/internal.ts';
-import type { TopicPolicy } from '../topics/policy.ts';
-import { mergeOverrides, resolveSettings } from '../topics/settings.ts';
+import { internalEngine, isInternal } from '../settings/internal.ts';
+import type { TopicPolicy } from '../settings/policy.ts';
+import { mergeOverrides, resolveSettings } from '../settings/settings.ts';
+import { NO_TABLE, TABLE_DIRECTORY, tableSettingsOf } from '../settings/tables/settings.ts';
+import { usableColderTiers } from '../settings/tiers.ts';
 import { topicOf } from '../topics/table.ts';
-import { usableColderTiers } from '../topics/tiers.ts';
 import type { SavedTopic } from './format.ts';
 
 type Engines = ReadonlyMap<string, EngineInstance>;

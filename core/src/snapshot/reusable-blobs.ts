@@ -1,4 +1,4 @@
-import type { Clock, Random } from '../world.ts';
+import type { Clock, Random } from '../runtime/world.ts';
 import { markedFiles } from './damage-marks.ts';
 import { type SnapshotFolder, sha256Of } from './folder.ts';
 import { MAX_BLOB_BYTES } from './format.ts';

@@ -6,10 +6,10 @@
 import type { SegmentInfo, Shard } from '../adapter.ts';
 import { checkBatch, forEachBatch } from '../batch/check.ts';
 import { type BatchHeader, isControl, nextOffset } from '../batch/header.ts';
-import { isStorageError } from '../errors.ts';
-import { countWhile } from '../search.ts';
-import { AbortedIndex } from '../transactions/aborted.ts';
-import { endingOf } from '../transactions/control-batch.ts';
+import { AbortedIndex } from '../batch/transactions/aborted.ts';
+import { endingOf } from '../batch/transactions/control-batch.ts';
+import { isStorageError } from '../runtime/errors.ts';
+import { countWhile } from '../runtime/search.ts';
 import { snapshotDisturbedError } from './cut.ts';
 import type { BlobWriter } from './folder.ts';
 import type { Chunk, SavedSegment, SavedShard } from './format.ts';

@@ -7,12 +7,12 @@
  * Until the manifest is written, the stored data belongs to no snapshot, and the next one can reuse it.
  */
 import type { SegmentInfo, Topic } from '../adapter.ts';
-import { sleep } from '../async/sleep.ts';
 import type { BlobStore } from '../engine.ts';
-import { RobustError, StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
-import type { Storage } from '../storage-interface.ts';
-import type { Clock, Random } from '../world.ts';
+import { sleep } from '../runtime/async/sleep.ts';
+import { RobustError, StorageError } from '../runtime/errors.ts';
+import type { Clock, Random } from '../runtime/world.ts';
+import type { Storage } from '../storage/interface.ts';
 import { allSnapshotsIn, around } from './catalog.ts';
 import { type AskNodes, type Cut, cutLogs, isDisturbed, shardKey, snapshotDisturbedError, whileHeld } from './cut.ts';
 import { isDamage } from './damage-marks.ts';

@@ -1,5 +1,5 @@
 /** Verifies a snapshot by reading every byte of it. */
-import { errorMessage } from '../error-message.ts';
+import { errorMessage } from '../runtime/error-message.ts';
 import { isUnreadable } from './catalog.ts';
 import { isDamage } from './damage-marks.ts';
 import type { SnapshotFolder } from './folder.ts';

@@ -1,4 +1,4 @@
-import type { FileHandle, FileSystem } from '../world.ts';
+import type { FileHandle, FileSystem } from '../runtime/world.ts';
 import type { FaultOperation } from './fault-operations.ts';
 import type { FaultPlan, StepRun } from './fault-plan.ts';
 

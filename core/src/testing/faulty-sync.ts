@@ -1,5 +1,5 @@
 import { fstatSync, ftruncateSync } from 'node:fs';
-import type { SyncFileSystem } from '../world.ts';
+import type { SyncFileSystem } from '../runtime/world.ts';
 import { FaultPlan, type SharedFaults } from './fault-plan.ts';
 
 interface Options {

@@ -1,6 +1,6 @@
 import type { CallOptions, Nodes } from '../broker.ts';
-import { isStorageError, StorageError } from '../errors.ts';
-import type { Clock } from '../world.ts';
+import { isStorageError, StorageError } from '../runtime/errors.ts';
+import type { Clock } from '../runtime/world.ts';
 
 type Handler = Parameters<Nodes['serve']>[1];
 

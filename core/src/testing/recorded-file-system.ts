@@ -1,4 +1,4 @@
-import type { FileHandle, FileSystem } from '../world.ts';
+import type { FileHandle, FileSystem } from '../runtime/world.ts';
 import type { RecordedCall, RecordedLog } from './recorded-log.ts';
 
 /**

@@ -1,4 +1,4 @@
-import type { SyncFileSystem } from '../world.ts';
+import type { SyncFileSystem } from '../runtime/world.ts';
 import { type RecordedCall, RecordedLog, type SharedLog } from './recorded-log.ts';
 
 interface Options {

@@ -1,4 +1,4 @@
-import type { Clock, Random, Timer } from '../world.ts';
+import type { Clock, Random, Timer } from '../runtime/world.ts';
 
 /** A clock that moves only through {@link VirtualClock.advance}, which fires the due timers in order. */
 export class VirtualClock implements Clock {

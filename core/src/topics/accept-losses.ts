@@ -1,6 +1,6 @@
 /** An operator gives up the records of a topic that no copy can supply. */
 import type { Shard, Topic } from '../adapter.ts';
-import type { Clock } from '../world.ts';
+import type { Clock } from '../runtime/world.ts';
 import type { TopicChanges } from './changes.ts';
 
 /** When that last happened, in wall time. Transactions that were open then may have lost records. */

@@ -1,7 +1,7 @@
 /** Warnings about engines and tiers that may be unable to hold a topic's batches. */
 import type { Topic } from '../adapter.ts';
-import { formatUnit } from '../config/units.ts';
-import { instancesOf } from './tiers.ts';
+import { formatUnit } from '../runtime/units.ts';
+import { instancesOf } from '../settings/tiers.ts';
 
 type LimitOf = (instance: string) => number | undefined;
 

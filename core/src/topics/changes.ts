@@ -1,24 +1,24 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { AlterTopicOptions, CreateTopicOptions, Topic, TopicOverrides } from '../adapter.ts';
-import { checkEnginesEverywhere } from '../cluster/engines-everywhere.ts';
-import { featuresOfSettings } from '../cluster/features.ts';
-import { refuseLocalTopic } from '../cluster/local-topics.ts';
-import { requireFeature } from '../cluster/used-features.ts';
-import { isStorageError, messageWithHint, StorageError } from '../errors.ts';
-import { checkMirrorChanges, checkMirrorEngines } from '../mirror/refusal.ts';
-import { rememberCompaction } from '../mirror/settings.ts';
-import type { MirrorRow, TopicMirror } from '../mirror/state.ts';
-import { liveKey } from '../shard/chain.ts';
-import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
+import { ALL_INTERNAL_TOPICS, type InternalTopic, isHeldTopic, PRESENCE_TOPIC } from '../broker/internal-names.ts';
+import { liveKey } from '../chain/chain.ts';
+import { checkEnginesEverywhere } from '../membership/engines-everywhere.ts';
+import { featuresOfSettings } from '../membership/features.ts';
+import { refuseLocalTopic } from '../membership/local-topics.ts';
+import { requireFeature } from '../membership/used-features.ts';
+import { isStorageError, messageWithHint, StorageError } from '../runtime/errors.ts';
 import {
   DEFAULT_INTERNAL_SHARDS,
   existingInternalShards,
   internalEngine,
   internalSettings,
   isInternal,
-} from './internal.ts';
-import { ALL_INTERNAL_TOPICS, type InternalTopic, isHeldTopic, PRESENCE_TOPIC } from './internal-names.ts';
-import { mergeOverrides, resolveSettings } from './settings.ts';
+} from '../settings/internal.ts';
+import { mergeOverrides, resolveSettings } from '../settings/settings.ts';
+import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
+import { checkMirrorChanges, checkMirrorEngines } from './mirrored/refusal.ts';
+import { rememberCompaction } from './mirrored/settings.ts';
+import type { MirrorRow, TopicMirror } from './mirrored/state.ts';
 import { checkShardLimit } from './shard-limit.ts';
 import { deletingKey, retiredKey, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
 import { checkInternalCleanup, checkRequest, checkShards, checkTopicName, weakerStorage } from './validate.ts';

@@ -1,6 +1,6 @@
 import type { TopicOverrides } from '../adapter.ts';
-import { policyFor, type TopicPolicy } from './policy.ts';
-import { resolveSettings } from './settings.ts';
+import { policyFor, type TopicPolicy } from '../settings/policy.ts';
+import { resolveSettings } from '../settings/settings.ts';
 import { checkRequest, type Stores } from './validate.ts';
 
 /**

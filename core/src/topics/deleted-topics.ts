@@ -1,17 +1,17 @@
 /** Deletes the segments and rows of deleted topics. */
 
 import type { TopicOverrides } from '../adapter.ts';
-import { Lanes } from '../async/lanes.ts';
-import { delegateDeletion, delegateTopicDeletion } from '../cluster/drops.ts';
-import { MOVES, OWNERS } from '../cluster/rows.ts';
-import { deletionTime } from '../deletion-clock.ts';
+import { type SegmentRow, segmentIdPrefix } from '../chain/chain.ts';
 import type { EngineInstance } from '../engine/instance.ts';
+import { MOVES, OWNERS } from '../membership/rows.ts';
 import type { MetaEntry, MetaMutation } from '../meta/port.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { pagesOf, rowsOf } from '../meta/rows-of.ts';
-import { type SegmentRow, segmentIdPrefix } from '../shard/chain.ts';
+import { Lanes } from '../runtime/async/lanes.ts';
+import { deletionTime } from '../runtime/deletion-clock.ts';
 import { isEmptied, type ShardEnvironment } from '../shard/environment.ts';
-import { deleteWithPrefix, emptyPrefixes } from './empty-prefixes.ts';
+import { delegateDeletion, delegateTopicDeletion } from '../shard/upkeep/drops.ts';
+import { deleteWithPrefix, emptyPrefixes } from '../shard/upkeep/empty-prefixes.ts';
 import { deletingKey, type TopicRow } from './table.ts';
 
 /** Kept small, because the commit that deletes a page of rows may also write one new row for each. */

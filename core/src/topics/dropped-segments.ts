@@ -2,11 +2,12 @@
  * The segments that no topic has any more, but that their engine has not been asked to delete yet. This lasts while a
  * manifest lists them, and so for as long as their store is down.
  */
-import { dropCodec } from '../cluster/drops.ts';
+
+import { segmentCodec } from '../chain/chain.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { segmentCodec } from '../shard/chain.ts';
-import { intentCodec } from '../shard/rewrite.ts';
+import { dropCodec } from '../shard/upkeep/drops.ts';
+import { intentCodec } from '../shard/upkeep/rewrite.ts';
 import { topicCodec } from './table.ts';
 
 export interface DroppedSegment {

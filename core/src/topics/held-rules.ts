@@ -5,14 +5,14 @@
  * A cluster that is created from the node takes the holds over as rules.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { Loop } from '../async/loop.ts';
-import { RobustError } from '../errors.ts';
 import { META_LIMITS } from '../meta/port.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
+import { Loop } from '../runtime/async/loop.ts';
+import { RobustError } from '../runtime/errors.ts';
+import type { HeldSettings, PolicyWithHolds, TopicPolicy } from '../settings/policy.ts';
+import { mergeOverrides, overridesOf, ruleOf } from '../settings/settings.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
-import type { HeldSettings, PolicyWithHolds, TopicPolicy } from './policy.ts';
 import { listOfTopics, settingsToHold, withEngines } from './policy-risks.ts';
-import { mergeOverrides, overridesOf, ruleOf } from './settings.ts';
 import { type TopicTable, topicOf } from './table.ts';
 
 /** Earlier releases ignore this row, and snapshots leave it out. */

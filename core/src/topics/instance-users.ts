@@ -1,13 +1,13 @@
-import { dropCodec } from '../cluster/drops.ts';
+import { segmentCodec } from '../chain/chain.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { segmentCodec } from '../shard/chain.ts';
-import { intentCodec } from '../shard/rewrite.ts';
-import { TABLE_ROWS } from '../tables/settings.ts';
-import type { TopicPolicy } from './policy.ts';
-import { resolveSettings } from './settings.ts';
+import type { TopicPolicy } from '../settings/policy.ts';
+import { resolveSettings } from '../settings/settings.ts';
+import { TABLE_ROWS } from '../settings/tables/settings.ts';
+import { instancesOf } from '../settings/tiers.ts';
+import { dropCodec } from '../shard/upkeep/drops.ts';
+import { intentCodec } from '../shard/upkeep/rewrite.ts';
 import { topicCodec } from './table.ts';
-import { instancesOf } from './tiers.ts';
 
 /** The user that stands for all segments without a topic. */
 export const DROPPED_SEGMENTS = 'segments that are being deleted';

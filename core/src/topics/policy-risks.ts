@@ -5,12 +5,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Topic } from '../adapter.ts';
 import type { EngineInstance } from '../engine/instance.ts';
-import { RobustError } from '../errors.ts';
-import { tableSettingsOf } from '../tables/settings.ts';
-import { type HeldSettings, type PolicyWithHolds, policyFor, type TopicPolicy } from './policy.ts';
-import { removalLimits, valueAt } from './settings.ts';
+import { RobustError } from '../runtime/errors.ts';
+import { type HeldSettings, type PolicyWithHolds, policyFor, type TopicPolicy } from '../settings/policy.ts';
+import { removalLimits, valueAt } from '../settings/settings.ts';
+import { tableSettingsOf } from '../settings/tables/settings.ts';
+import { instancesOf } from '../settings/tiers.ts';
 import { type TopicRow, topicOf } from './table.ts';
-import { instancesOf } from './tiers.ts';
 import { weakerStorage } from './validate.ts';
 
 /** The maximum number of topics listed in a message. */

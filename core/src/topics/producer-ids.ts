@@ -1,7 +1,7 @@
-import { StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
-import type { Random } from '../world.ts';
+import { StorageError } from '../runtime/errors.ts';
+import type { Random } from '../runtime/world.ts';
 
 /** The number of ids reserved in Meta at a time. */
 const BLOCK_SIZE = 1000;

@@ -1,8 +1,8 @@
 import type { Topic } from '../adapter.ts';
+import { segmentIdPrefix, topicKeyOfSegment } from '../chain/chain.ts';
 import type { SegmentConfigs } from '../engine.ts';
-import { segmentIdPrefix, topicKeyOfSegment } from '../shard/chain.ts';
+import { configOn } from '../settings/tiers.ts';
 import type { TopicTable } from './table.ts';
-import { configOn } from './tiers.ts';
 
 /** @returns a function that gives an instance the current settings of its segments */
 export function followSegmentConfigs(table: TopicTable): (instance: string) => SegmentConfigs {

@@ -1,11 +1,11 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { Cluster } from '../cluster/cluster.ts';
-import { supports } from '../cluster/features.ts';
 import type { Notice } from '../engine/status.ts';
-import { getTopicHold, isStreamTopic } from './hold.ts';
+import type { Cluster } from '../membership/cluster.ts';
+import { supports } from '../membership/features.ts';
+import { getTopicHold, isStreamTopic } from '../settings/hold.ts';
+import { queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from '../settings/separate-queues.ts';
+import { defaultsOf, globMatches, ruleOf } from '../settings/settings.ts';
 import { listOfTopics } from './policy-risks.ts';
-import { queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from './separate-queues.ts';
-import { defaultsOf, globMatches, ruleOf } from './settings.ts';
 import type { TopicTable } from './table.ts';
 
 /** Reports the settings that do not reach an AMQP queue in its separate topic, and what older nodes miss. */

@@ -4,7 +4,7 @@
  */
 
 import type { StorageProblem } from '../engine/status.ts';
-import { isStorageError, RobustError, StorageError } from '../errors.ts';
+import { isStorageError, RobustError, StorageError } from '../runtime/errors.ts';
 
 /** The number of shards that a cluster is designed for, not counting internal topics. */
 const SUPPORTED_SHARDS = 100_000;

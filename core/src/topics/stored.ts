@@ -1,9 +1,9 @@
 /** Computes the bytes of each shard on each engine instance from the chains in Meta, without opening any shard. */
 
 import type { StoredOnInstance, Topic } from '../adapter.ts';
-import { Pace } from '../async/pace.ts';
+import { type SegmentRow, segmentCodec } from '../chain/chain.ts';
 import { pagesOf } from '../meta/rows-of.ts';
-import { type SegmentRow, segmentCodec } from '../shard/chain.ts';
+import { Pace } from '../runtime/async/pace.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
 

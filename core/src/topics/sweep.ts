@@ -1,13 +1,13 @@
 /** Finds the background work of shards that have not been used since startup. */
 
 import type { TopicSettings } from '../adapter.ts';
-import { deletionTime } from '../deletion-clock.ts';
+import { headCodec, isUnsealed, type SegmentRow, segmentCodec } from '../chain/chain.ts';
 import { pagesOf } from '../meta/rows-of.ts';
-import { headCodec, isUnsealed, type SegmentRow, segmentCodec } from '../shard/chain.ts';
+import { deletionTime } from '../runtime/deletion-clock.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
-import { isNeighbor, isPartlyTrimmed, trimDueAt } from '../shard/erasure.ts';
-import { mayMove } from '../shard/moves.ts';
-import { maxCompactionStepMs, scheduleOf, targetInstanceOf } from '../shard/tiering.ts';
+import { isNeighbor, isPartlyTrimmed, trimDueAt } from '../shard/upkeep/erasure.ts';
+import { mayMove } from '../shard/upkeep/moves.ts';
+import { maxCompactionStepMs, scheduleOf, targetInstanceOf } from '../shard/upkeep/tiering.ts';
 import type { TopicTable } from './table.ts';
 
 export interface ScanOptions {

@@ -11,13 +11,13 @@ import { flatName, type Topic, type TopicEvent, type TopicOverrides } from '../a
 import { type FollowedRow, FollowedRows, type FollowedRowsOptions } from '../meta/followed-rows.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { resolveMirror } from '../mirror/settings.ts';
-import type { MirrorRow, Promoted } from '../mirror/state.ts';
-import { isInternal } from './internal.ts';
-import type { PolicyWithHolds, TopicPolicy } from './policy.ts';
-import { QUEUE_NAME_ANNOTATION, queueOfSeparateTopic, RULES_ACCEPTED_ANNOTATION } from './separate-queues.ts';
-import { globMatches, mergeOverrides, resolveSettings, valueAt } from './settings.ts';
-import { instancesOf } from './tiers.ts';
+import { isInternal } from '../settings/internal.ts';
+import type { PolicyWithHolds, TopicPolicy } from '../settings/policy.ts';
+import { QUEUE_NAME_ANNOTATION, queueOfSeparateTopic, RULES_ACCEPTED_ANNOTATION } from '../settings/separate-queues.ts';
+import { globMatches, mergeOverrides, resolveSettings, valueAt } from '../settings/settings.ts';
+import { instancesOf } from '../settings/tiers.ts';
+import { resolveMirror } from './mirrored/settings.ts';
+import type { MirrorRow, Promoted } from './mirrored/state.ts';
 
 export interface TopicRow {
   readonly id: string;

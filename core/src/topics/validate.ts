@@ -1,15 +1,15 @@
 import { Ajv } from 'ajv';
 import { NO_ARCHIVE, type Topic, type TopicOverrides, type TopicSettings } from '../adapter.ts';
-import { formatUnit } from '../config/units.ts';
+import { isHeldTopic } from '../broker/internal-names.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import { isWeaker } from '../engine/instance.ts';
-import { StorageError } from '../errors.ts';
-import type { StorageOptions } from '../storage-options.ts';
-import { asksForTable, MAX_TABLE_EVERY_MS, MIN_TABLE_EVERY_MS } from '../tables/settings.ts';
-import { checkTableStore } from '../tables/store.ts';
-import { isInternal } from './internal.ts';
-import { isHeldTopic } from './internal-names.ts';
-import { instancesOf, MAX_COLDER_TIERS, MAX_WITHIN_MS, MIN_WITHIN_MS } from './tiers.ts';
+import { StorageError } from '../runtime/errors.ts';
+import { formatUnit } from '../runtime/units.ts';
+import { isInternal } from '../settings/internal.ts';
+import { asksForTable, MAX_TABLE_EVERY_MS, MIN_TABLE_EVERY_MS } from '../settings/tables/settings.ts';
+import { instancesOf, MAX_COLDER_TIERS, MAX_WITHIN_MS, MIN_WITHIN_MS } from '../settings/tiers.ts';
+import type { StorageOptions } from '../shard/options.ts';
+import { checkTableStore } from './table-store.ts';
 
 const TOPIC_NAME_PATTERN = /^[A-Za-z0-9._-]{1,249}$/;
 const MAX_SHARDS = 10_000;

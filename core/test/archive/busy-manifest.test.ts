@@ -1,7 +1,7 @@
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { expect, it } from 'vitest';
 import { ManifestUpdater } from '../../src/archive/manifest-updater.ts';
-import { type SegmentRow, segmentCodec, segmentKey } from '../../src/shard/chain.ts';
+import { type SegmentRow, segmentCodec, segmentKey } from '../../src/chain/chain.ts';
 
 const SHARDS = 12;
 

@@ -2,7 +2,7 @@ import { type ArchiveReader, readManifest, systemClock, type Topic } from '@robu
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
 import { ManifestUpdater } from '../../src/archive/manifest-updater.ts';
-import { headCodec, headKey, segmentCodec, segmentId, segmentKey } from '../../src/shard/chain.ts';
+import { headCodec, headKey, segmentCodec, segmentId, segmentKey } from '../../src/chain/chain.ts';
 import { topicKey } from '../../src/topics/table.ts';
 import { DEFAULTS } from '../storage/harness.ts';
 

@@ -4,8 +4,8 @@ import { segmentsIn } from '../../src/archive/join-tiers.ts';
 import { decodeDocument } from '../../src/archive/manifest.ts';
 import { ManifestLedger } from '../../src/archive/manifest-ledger.ts';
 import { Manifests } from '../../src/archive/manifests.ts';
-import { Loop } from '../../src/async/loop.ts';
-import { headCodec, headKey, NEW_HEAD, segmentCodec, segmentId, segmentKey } from '../../src/shard/chain.ts';
+import { headCodec, headKey, NEW_HEAD, segmentCodec, segmentId, segmentKey } from '../../src/chain/chain.ts';
+import { Loop } from '../../src/runtime/async/loop.ts';
 import { DEFAULTS } from '../storage/harness.ts';
 
 export const WITHIN = 60_000;

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { sweepDeleting } from '../../src/shard/retention.ts';
+import { sweepDeleting } from '../../src/shard/upkeep/retention.ts';
 import { ArchiveWorld, MINUTE } from '../storage/archive-world.ts';
 import { durableMemoryEngine } from '../storage/durable-memory-engine.ts';
 import { ShelfWorld } from './shelf-world.ts';

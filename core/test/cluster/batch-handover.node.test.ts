@@ -1,6 +1,6 @@
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { OWNERS } from '../../src/cluster/rows.ts';
+import { OWNERS } from '../../src/membership/rows.ts';
 import { ChainStore } from '../../src/shard/chain-store.ts';
 import { advanceUntil } from '../advance-until.ts';
 import { batch, readAll } from '../storage/harness.ts';

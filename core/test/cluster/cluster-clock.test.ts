@@ -2,8 +2,8 @@ import { VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
 import { waitForClusterTime } from '../../src/cluster/clock-start.ts';
 import { ClusterClock } from '../../src/cluster/cluster-clock.ts';
-import { heartbeatCodec } from '../../src/cluster/rows.ts';
-import { DeletionClock, timeToStore, trustedTime } from '../../src/deletion-clock.ts';
+import { heartbeatCodec } from '../../src/membership/rows.ts';
+import { DeletionClock, timeToStore, trustedTime } from '../../src/runtime/deletion-clock.ts';
 
 const DAY = 86_400_000;
 const RIGHT = { wall: 0, trusted: 0, dated: 0, deletion: 0 };

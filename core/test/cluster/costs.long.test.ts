@@ -1,7 +1,7 @@
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Cluster } from '../../src/cluster/cluster.ts';
-import { headCodec, headKey } from '../../src/shard/chain.ts';
+import { headCodec, headKey } from '../../src/chain/chain.ts';
+import { Cluster } from '../../src/membership/cluster.ts';
 import { ShardLog } from '../../src/shard/log.ts';
 import { batch } from '../storage/harness.ts';
 import { heldWatch } from './held-watch.ts';

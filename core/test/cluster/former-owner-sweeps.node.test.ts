@@ -1,8 +1,8 @@
 import { rowCodec } from '@robustmq/core';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { OWNERS, ownerCodec, shardName } from '../../src/cluster/rows.ts';
-import { copyPrefix } from '../../src/shard/chain.ts';
-import { sweepCopies } from '../../src/shard/rewrite.ts';
+import { copyPrefix } from '../../src/chain/chain.ts';
+import { OWNERS, ownerCodec, shardName } from '../../src/membership/rows.ts';
+import { sweepCopies } from '../../src/shard/upkeep/rewrite.ts';
 import { shardOf } from '../storage/harness.ts';
 import { Nodes } from './nodes.ts';
 

@@ -1,7 +1,7 @@
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { expect, it, vi } from 'vitest';
-import { ownerCodec } from '../../src/cluster/rows.ts';
-import { liveKey } from '../../src/shard/chain.ts';
+import { liveKey } from '../../src/chain/chain.ts';
+import { ownerCodec } from '../../src/membership/rows.ts';
 import { ChainStore } from '../../src/shard/chain-store.ts';
 
 // Such a commit used to carry the revision -1, which no member could decode. Its retries cut the broker off from Meta.

@@ -1,6 +1,6 @@
 import { systemRandom } from '@robustmq/core';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { skipLostCommits } from '../../src/cluster/lost-commits.ts';
+import { skipLostCommits } from '../../src/recovery/lost-commits.ts';
 import { batch, readAll } from '../storage/harness.ts';
 import { Nodes } from './nodes.ts';
 

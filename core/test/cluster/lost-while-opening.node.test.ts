@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { OWNERS, ownerCodec, shardName } from '../../src/cluster/rows.ts';
+import { OWNERS, ownerCodec, shardName } from '../../src/membership/rows.ts';
 import { batch, readAll, shardOf } from '../storage/harness.ts';
 import { Nodes } from './nodes.ts';
 

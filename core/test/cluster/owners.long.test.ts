@@ -1,6 +1,6 @@
 import { StorageError, systemClock } from '@robustmq/core';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { OWNERS, ownerCodec, shardName } from '../../src/cluster/rows.ts';
+import { OWNERS, ownerCodec, shardName } from '../../src/membership/rows.ts';
 import { batch, readAll } from '../storage/harness.ts';
 import { heldWatch } from './held-watch.ts';
 import { Nodes } from './nodes.ts';

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { silentLogger } from '@robustmq/core';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { NODES } from '../../src/cluster/rows.ts';
+import { NODES } from '../../src/membership/rows.ts';
 import { ChainStore } from '../../src/shard/chain-store.ts';
 import { batch, readAll, shardOf } from '../storage/harness.ts';
 import { Nodes } from './nodes.ts';

@@ -2,7 +2,7 @@ import { silentLogger } from '@robustmq/core';
 import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
 import { expect, it, onTestFinished } from 'vitest';
 import { Restoration } from '../../src/cluster/restoration.ts';
-import { NODES, nodeCodec } from '../../src/cluster/rows.ts';
+import { NODES, nodeCodec } from '../../src/membership/rows.ts';
 
 const MINUTE_MS = 60_000;
 

@@ -1,6 +1,6 @@
 import { systemClock, systemRandom } from '@robustmq/core';
 import { expect, it, onTestFinished } from 'vitest';
-import { skipLostTails } from '../../src/cluster/restored-disk.ts';
+import { skipLostTails } from '../../src/recovery/restored-disk.ts';
 import { batch, readAll } from '../storage/harness.ts';
 import { Nodes } from './nodes.ts';
 

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { registeredNodes } from '../../src/cluster/cluster.ts';
+import { registeredNodes } from '../../src/membership/cluster.ts';
 import { batch } from '../storage/harness.ts';
 import { Nodes } from './nodes.ts';
 

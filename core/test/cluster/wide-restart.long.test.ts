@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Roller } from '../../src/shard/roller.ts';
+import { Roller } from '../../src/shard/write/roller.ts';
 import { Load } from '../sim/cluster/load.ts';
 import { SimCluster } from '../sim/cluster/sim-cluster.ts';
 import { batch } from '../storage/harness.ts';

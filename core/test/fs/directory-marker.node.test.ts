@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promise
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { openDirectoryMarker, type RestoreCheck } from '../../src/fs/directory-marker.ts';
+import { openDirectoryMarker, type RestoreCheck } from '../../src/runtime/fs/directory-marker.ts';
 import { VirtualClock } from '../../src/testing.ts';
 
 let root: string;

@@ -129,7 +129,7 @@ test('a directory lock is exclusive within and across processes, and kill -9 rel
     message: expect.stringContaining(dir),
   });
   await lock.release();
-  const module = new URL('../../src/fs/directory-lock.ts', import.meta.url).href;
+  const module = new URL('../../src/runtime/fs/directory-lock.ts', import.meta.url).href;
   const script = `const { lockDirectory } = await import(${JSON.stringify(module)});
     await lockDirectory(${JSON.stringify(dir)}); console.log('locked'); setInterval(() => {}, 1000);`;
   const child = spawn(process.execPath, ['--input-type=module', '-e', script], {
@@ -147,7 +147,7 @@ test('a failed second lock attempt in this process, by any path, does not releas
   const link = join(await tempDirectory(), 'link');
   await symlink(dir, link);
   const lock = await lockDirectory(dir);
-  const module = new URL('../../src/fs/directory-lock.ts', import.meta.url).href;
+  const module = new URL('../../src/runtime/fs/directory-lock.ts', import.meta.url).href;
   const script = `(await import(${JSON.stringify(module)})).lockDirectory(${JSON.stringify(dir)})`;
   for (const path of [dir, link]) {
     await expect(lockDirectory(path)).rejects.toMatchObject({ code: 'DIRECTORY_LOCKED' });

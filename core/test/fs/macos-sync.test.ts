@@ -3,7 +3,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { createSyncFileSystem } from '../../src/fs/node-sync.ts';
+import { createSyncFileSystem } from '../../src/runtime/fs/node-sync.ts';
 
 let path: string;
 let calls: string[];

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { findNewest, removeOld } from '../../src/lease/slots.ts';
+import { findNewest, removeOld } from '../../src/guard/lease/slots.ts';
 
 async function written(count, mayRemove = (_slot) => true) {
   const slots = new Set();

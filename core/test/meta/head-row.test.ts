@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { HeadRow } from '../../src/meta/head-row.ts';
 import { rowCodec } from '../../src/meta/row.ts';
-import { silentLogger } from '../../src/system.ts';
+import { silentLogger } from '../../src/runtime/system.ts';
 import { MemoryMeta, SeededRandom, VirtualClock } from '../../src/testing.ts';
 
 const TIMEOUT_MS = 1000;

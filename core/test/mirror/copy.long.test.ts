@@ -1,7 +1,7 @@
 import { readHeader, StorageError } from '@robustmq/core';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { sweepCopies } from '../../src/shard/rewrite.ts';
-import { upkeep } from '../../src/shard/upkeep.ts';
+import { sweepCopies } from '../../src/shard/upkeep/rewrite.ts';
+import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { Nodes } from '../cluster/nodes.ts';
 import { at, committedOf, marker, mirrorOn } from './source-log.ts';
 import { failsWith, openWorld } from './world.ts';

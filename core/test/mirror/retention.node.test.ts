@@ -1,6 +1,6 @@
 import { systemClock } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { upkeep } from '../../src/shard/upkeep.ts';
+import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { at, committedOf } from './source-log.ts';
 import { openWorld } from './world.ts';
 

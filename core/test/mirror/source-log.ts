@@ -9,7 +9,7 @@ import {
 import { mirrorsOf } from '@robustmq/core/internal';
 import { writeCrc } from '../../src/batch/check.ts';
 import { viewOf } from '../../src/batch/header.ts';
-import { encodeEnd, endingOf } from '../../src/transactions/control-batch.ts';
+import { encodeEnd, endingOf } from '../../src/batch/transactions/control-batch.ts';
 
 export const ORIGIN = { source: 'old', clusterId: 'c', topicId: 'id' };
 

@@ -1,7 +1,7 @@
 import { restoreArchive, systemClock, systemRandom } from '@robustmq/core';
 import { holdAnnotations, readUsedFeatures, TABLE_HOLD } from '@robustmq/core/internal';
 import { expect, onTestFinished, test } from 'vitest';
-import { upkeep } from '../../src/shard/upkeep.ts';
+import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { ShelfWorld } from '../archive/shelf-world.ts';
 import { readAll, shardOf } from '../storage/harness.ts';
 import { at, committedOf, marker, mirrorOn, ORIGIN } from './source-log.ts';

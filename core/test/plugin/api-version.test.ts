@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { isSupportedVersion } from '../../src/plugin/api-version.ts';
+import { isSupportedVersion } from '../../src/guard/plugin/api-version.ts';
 
 test.each([
   { asked: 0.1, served: 0.1, is: true },

@@ -1,6 +1,6 @@
 import { encodeBatch, readHeader } from '@robustmq/core/batch';
 import { describe, expect, it } from 'vitest';
-import { MAX_PRODUCERS, Producers } from '../../src/producer-state/producers.ts';
+import { MAX_PRODUCERS, Producers } from '../../src/shard/state/producers.ts';
 
 function header(id: number, epoch: number, sequence: number) {
   return readHeader(encodeBatch([{ timestamp: 1, key: null, value: null }], { producer: { id, epoch, sequence } }), 0);

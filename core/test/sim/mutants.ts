@@ -32,7 +32,7 @@ export const MUTANTS = [
         to: 'owner === undefined)',
       },
       {
-        file: 'cluster/cluster.ts',
+        file: 'membership/cluster.ts',
         from: 'return this.ownerOf(topicId, shard)?.node === this.node;',
         to: 'return true;',
       },
@@ -42,7 +42,7 @@ export const MUTANTS = [
     name: 'records are appended to a segment that is not yet in Meta',
     changes: [
       {
-        file: 'shard/next-segment.ts',
+        file: 'shard/write/next-segment.ts',
         from: "const isShared = environment.cluster !== undefined && instance.capabilities.placement === 'cluster';",
         to: 'const isShared = false;',
       },

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { sleep } from '../../src/async/sleep.ts';
+import { sleep } from '../../src/runtime/async/sleep.ts';
 import { cutLogs, whileHeld } from '../../src/snapshot/cut.ts';
-import { type PauseRequest, type PauseResponse, SnapshotPause } from '../../src/snapshot/pause.ts';
+import { type PauseRequest, type PauseResponse, SnapshotPause } from '../../src/storage/snapshot-pause.ts';
 import { SeededRandom, VirtualClock } from '../../src/testing.ts';
 
 /**

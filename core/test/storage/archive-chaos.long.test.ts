@@ -22,7 +22,7 @@ import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
 import localFile from '@robustmq/engine-local-file';
 import { expect, it } from 'vitest';
 import type { LogShard } from '../../src/shard/shard.ts';
-import { upkeep } from '../../src/shard/upkeep.ts';
+import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import directory from '../archive/directory-engine.ts';
 import { batch, type Node, openNode, shardOf } from './harness.ts';
 

@@ -10,7 +10,7 @@ import {
 } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import type { LogShard } from '../../src/shard/shard.ts';
-import { upkeep } from '../../src/shard/upkeep.ts';
+import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { durableMemoryEngine } from './durable-memory-engine.ts';
 import { batch, type Node, openInstanceOf, openMemoryInstance, openNode, readAll, shardOf } from './harness.ts';
 

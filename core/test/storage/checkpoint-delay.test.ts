@@ -1,8 +1,8 @@
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { ShardState } from '../../src/producer-state/shard-state.ts';
-import { SegmentStats } from '../../src/shard/chain.ts';
-import { Checkpoints } from '../../src/shard/checkpoints.ts';
+import { SegmentStats } from '../../src/chain/chain.ts';
+import { ShardState } from '../../src/shard/state/shard-state.ts';
+import { Checkpoints } from '../../src/shard/write/checkpoints.ts';
 
 /** Returns a function that appends 4 MiB to a segment. Each stored checkpoint is added to `stored`. */
 function segment(id, clock, stored) {

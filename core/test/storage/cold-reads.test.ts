@@ -1,7 +1,7 @@
 import type { StorageError } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
-import { ColdReads } from '../../src/shard/cold-reads.ts';
+import { ColdReads } from '../../src/shard/read/cold-reads.ts';
 
 const MiB = 1024 * 1024;
 const BYTES = new Uint8Array(4 * MiB);

@@ -1,7 +1,7 @@
 import { encodeBatch, systemClock } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { afterEach, expect, it } from 'vitest';
-import { upkeep } from '../../src/shard/upkeep.ts';
+import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { openNode } from './harness.ts';
 
 const SEGMENT_BYTES = 8 * 1024;

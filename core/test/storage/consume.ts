@@ -1,5 +1,5 @@
 import { decodeRecords, forEachBatch, isControl, isTransactional } from '@robustmq/core';
-import { endingOf } from '../../src/transactions/control-batch.ts';
+import { endingOf } from '../../src/batch/transactions/control-batch.ts';
 
 /**
  * Reads like a Kafka consumer: skips a producer's records from the first offset of an aborted transaction until its

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { DispatchTurns } from '../../src/shard/dispatch-turns.ts';
+import { DispatchTurns } from '../../src/shard/write/dispatch-turns.ts';
 
 const iteration = () => new Promise((resolve) => setImmediate(resolve));
 

@@ -1,8 +1,8 @@
 import { expiresAt, restoreArchive, type StoredRecord, systemClock, systemRandom, verifyArchive } from '@robustmq/core';
 import { decodeRecords, encodeBatch, forEachBatch } from '@robustmq/core/batch';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
-import { compact } from '../../src/compaction/compact.ts';
-import { mapKeys } from '../../src/compaction/map-keys.ts';
+import { compact } from '../../src/shard/compaction/compact.ts';
+import { mapKeys } from '../../src/shard/compaction/map-keys.ts';
 import { ShelfWorld } from '../archive/shelf-world.ts';
 import { type Node, openNode, readAll, shardOf } from './harness.ts';
 

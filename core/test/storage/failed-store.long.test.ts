@@ -1,9 +1,9 @@
 import { type EngineInstance, type MaintainOptions, noopMetrics, StorageError } from '@robustmq/core';
 import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
 import { afterEach, describe, expect, it } from 'vitest';
-import { delegateDeletion } from '../../src/cluster/drops.ts';
-import { segmentIdPrefix } from '../../src/shard/chain.ts';
+import { segmentIdPrefix } from '../../src/chain/chain.ts';
 import type { LogShard } from '../../src/shard/shard.ts';
+import { delegateDeletion } from '../../src/shard/upkeep/drops.ts';
 import { durableMemoryEngine } from './durable-memory-engine.ts';
 import { batch, type Node, openInstanceOf, openNode } from './harness.ts';
 

@@ -1,7 +1,7 @@
 import { StorageError } from '@robustmq/core';
 import { ALL_INTERNAL_TOPICS, NAME_INDEX_TOPIC } from '@robustmq/core/internal';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { relievePressure } from '../../src/shard/pressure.ts';
+import { relievePressure } from '../../src/shard/upkeep/pressure.ts';
 import { ArchiveWorld, MINUTE } from './archive-world.ts';
 import { batch } from './harness.ts';
 

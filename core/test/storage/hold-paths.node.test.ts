@@ -1,8 +1,8 @@
 import { encodeBatch } from '@robustmq/core/batch';
 import { holdAnnotations, TABLE_HOLD } from '@robustmq/core/internal';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { relievePressure } from '../../src/shard/pressure.ts';
-import { dropOldest } from '../../src/shard/retention.ts';
+import { relievePressure } from '../../src/shard/upkeep/pressure.ts';
+import { dropOldest } from '../../src/shard/upkeep/retention.ts';
 import { ArchiveWorld, MINUTE } from './archive-world.ts';
 
 const END = 6;

@@ -1,6 +1,6 @@
 import { systemClock } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { recoverChain } from '../../src/shard/recovery.ts';
+import { recoverChain } from '../../src/shard/write/recovery.ts';
 
 const RESERVED = 1 << 20;
 const HEAD = { epoch: 1, owner: 1, logStart: 0, reserved: RESERVED, nextSeq: 9 };

@@ -1,7 +1,7 @@
 import { type StorageEngine, systemClock } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { segmentIdPrefix } from '../../src/shard/chain.ts';
+import { segmentIdPrefix } from '../../src/chain/chain.ts';
 import { batch, type Node, openNode, shardOf } from './harness.ts';
 
 const NAMES = Array.from({ length: 100 }, (_, at) => `topic-${at}`);

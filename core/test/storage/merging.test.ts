@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { mergeGroup } from '../../src/shard/grouping.ts';
+import { mergeGroup } from '../../src/shard/upkeep/grouping.ts';
 
 const MINUTE = 60_000;
 const LIMITS = {

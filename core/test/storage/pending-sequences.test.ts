@@ -1,8 +1,8 @@
 import { readHeader } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, it } from 'vitest';
-import { Producers } from '../../src/producer-state/producers.ts';
-import { PendingSequences } from '../../src/shard/pending-sequences.ts';
+import { Producers } from '../../src/shard/state/producers.ts';
+import { PendingSequences } from '../../src/shard/write/pending-sequences.ts';
 import { batch } from './harness.ts';
 
 const header = (sequence) => readHeader(batch(['a'], { id: 7, epoch: 0, sequence }));

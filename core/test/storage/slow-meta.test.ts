@@ -1,6 +1,6 @@
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { expect, it, vi } from 'vitest';
-import { liveKey, type SegmentRow } from '../../src/shard/chain.ts';
+import { liveKey, type SegmentRow } from '../../src/chain/chain.ts';
 import { ChainStore } from '../../src/shard/chain-store.ts';
 
 it('rolls that outpace Meta share commits, so that a move does not wait for each of them', async () => {

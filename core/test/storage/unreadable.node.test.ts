@@ -3,7 +3,7 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { LogShard } from '../../src/shard/shard.ts';
-import { upkeep } from '../../src/shard/upkeep.ts';
+import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { batch, type Node, openInstanceOf, openMemoryInstance, openNode, shardOf } from './harness.ts';
 
 const nodes: Node[] = [];

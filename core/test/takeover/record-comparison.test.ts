@@ -2,7 +2,7 @@ import { encodeBatch } from '@robustmq/core';
 import { expect, test } from 'vitest';
 import { RecordCursor } from '../../src/batch/records.ts';
 import { filterRecords } from '../../src/batch/some-records.ts';
-import { recordsDiffer } from '../../src/takeover/record-comparison.ts';
+import { recordsDiffer } from '../../src/snapshot/takeover/record-comparison.ts';
 
 /** One batch with a record for each character: `-` was removed, and `x` is a tombstone. */
 async function segmentOf(values: string) {

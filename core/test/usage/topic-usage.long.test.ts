@@ -1,7 +1,7 @@
 import { type Counter, type Metrics, noopMetrics, type SegmentUsage, type Topic, TopicUsage } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { segmentId } from '../../src/shard/chain.ts';
+import { segmentId } from '../../src/chain/chain.ts';
 
 const random = new SeededRandom(1);
 const orders = { name: 'orders', id: random.uuid() } as Topic; // no other field is read

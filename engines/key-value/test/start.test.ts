@@ -1,7 +1,7 @@
 import { sleep } from '@robustmq/core';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { expect, test, vi } from 'vitest';
-import { segmentCodec, segmentKey } from '../../../core/src/shard/chain.ts';
+import { segmentCodec, segmentKey } from '../../../core/src/chain/chain.ts';
 import { batchAt, CREATE, drive, type Link, openOn } from './instance.ts';
 import { MemoryStore } from './memory-store.ts';
 

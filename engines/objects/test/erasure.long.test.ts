@@ -1,6 +1,6 @@
 import { encodeBatch } from '@robustmq/core';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { headCodec } from '../../../core/src/shard/chain.ts';
+import { headCodec } from '../../../core/src/chain/chain.ts';
 import { DAY, ErasureWorld, HOUR, MINUTE } from './erasure-world.ts';
 
 const ARCHIVED = { engine: 'local', archive: { to: 'cold', after: MINUTE, keepLocal: MINUTE } };

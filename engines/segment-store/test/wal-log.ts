@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { nodeFileSystem } from '@robustmq/core';
-import { createSyncFileSystem } from '../../../core/src/fs/node-sync.ts';
+import { createSyncFileSystem } from '../../../core/src/runtime/fs/node-sync.ts';
 import { ENTRY_HEADER_BYTES, entryBytes, HeaderWriter, KIND } from '../src/wal/frames.ts';
 import { GroupWriter } from '../src/wal/group-writer.ts';
 import { LogReads } from '../src/wal/log-reads.ts';

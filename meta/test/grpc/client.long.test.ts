@@ -3,7 +3,7 @@ import { cp } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { systemRandom } from '@robustmq/core';
 import { expect, it, onTestFinished } from 'vitest';
-import { nodeCodec } from '../../../core/src/cluster/rows.ts';
+import { nodeCodec } from '../../../core/src/membership/rows.ts';
 import { freePort } from '../../../test/support/free-port.ts';
 import { recoverRaftMember } from '../../src/index.ts';
 import { portSuite, put } from '../port-suite.ts';

@@ -1,7 +1,7 @@
 import { registeredNodes } from '@robustmq/core';
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
 import { expect, it } from 'vitest';
-import { isRemoved } from '../../../core/src/cluster/cluster.ts';
+import { isRemoved } from '../../../core/src/membership/cluster.ts';
 import {
   DISPOSABLE_IDS_KEY,
   deleteRowsOf,
@@ -9,9 +9,9 @@ import {
   FIRST_DISPOSABLE_ID as FIRST,
   LAST_DISPOSABLE_ID,
   removeDisposable,
-} from '../../../core/src/cluster/disposable-rows.ts';
-import { skipLostCommits } from '../../../core/src/cluster/lost-commits.ts';
-import { nodeCodec } from '../../../core/src/cluster/rows.ts';
+} from '../../../core/src/membership/disposable-rows.ts';
+import { nodeCodec } from '../../../core/src/membership/rows.ts';
+import { skipLostCommits } from '../../../core/src/recovery/lost-commits.ts';
 import { admit } from '../../src/raft/join.ts';
 import { MemberRows, memberCodec, readMembers } from '../../src/raft/member-rows.ts';
 

@@ -5,7 +5,7 @@ import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { nodeCodec } from '../../../core/src/cluster/rows.ts';
+import { nodeCodec } from '../../../core/src/membership/rows.ts';
 import { configIn, inFolder, urlOf, withNode } from '../node-fixture.ts';
 import { channelOn, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 

@@ -12,7 +12,7 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import rhea from 'rhea';
 import { expect, onTestFinished, test } from 'vitest';
-import { nodeCodec } from '../../../core/src/cluster/rows.ts';
+import { nodeCodec } from '../../../core/src/membership/rows.ts';
 import { ClusterNodes } from '../../../test/support/cluster-nodes.ts';
 import { configIn, inFolder, portOf, withNode } from '../node-fixture.ts';
 import { Site } from '../snapshot/site.ts';

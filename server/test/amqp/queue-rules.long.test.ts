@@ -3,7 +3,7 @@ import { subjectOf } from '@robustmq/broker-common';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
 import { claimAnnotations, retainedAnnotations } from '../../../core/src/archive/archived-annotations.ts';
-import { nodeCodec } from '../../../core/src/cluster/rows.ts';
+import { nodeCodec } from '../../../core/src/membership/rows.ts';
 import { run, withNodes } from '../engine-nodes.ts';
 import { inFolder, urlOf, withNode } from '../node-fixture.ts';
 import { channelOn, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';

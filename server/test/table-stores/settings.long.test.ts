@@ -3,7 +3,7 @@ import { ALL_INTERNAL_TOPICS, tableSettingsOf } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { Kafka, logLevel } from 'kafkajs';
 import { expect, test } from 'vitest';
-import { nodeCodec } from '../../../core/src/cluster/rows.ts';
+import { nodeCodec } from '../../../core/src/membership/rows.ts';
 import { restoredOverrides } from '../../../core/src/snapshot/restored-settings.ts';
 import { errorOf, run, withNodes } from '../engine-nodes.ts';
 import { withStore } from '../engine-stores.ts';

@@ -6,7 +6,7 @@
 import { systemClock } from '@robustmq/core';
 import { LocalNodes, VirtualClock } from '@robustmq/core/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { OWNERS, ownerCodec, shardName } from '../../../../core/src/cluster/rows.ts';
+import { OWNERS, ownerCodec, shardName } from '../../../../core/src/membership/rows.ts';
 import { heldWatch } from '../../../../core/test/cluster/held-watch.ts';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
 import { Ownership } from '../../src/queue/ownership.ts';

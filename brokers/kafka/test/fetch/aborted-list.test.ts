@@ -2,7 +2,7 @@ import { encodeBatch } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import filterAbortedMessages from 'kafkajs/src/consumer/filterAbortedMessages.js';
 import { expect, test } from 'vitest';
-import { encodeEnd } from '../../../../core/src/transactions/control-batch.ts';
+import { encodeEnd } from '../../../../core/src/batch/transactions/control-batch.ts';
 import { seed } from '../../../../test/support/seeds.ts';
 import { abortedInResponse } from '../../src/fetch/aborted-list.ts';
 

@@ -1,6 +1,6 @@
 import { systemClock } from '@robustmq/core';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { OWNERS, ownerCodec, shardName } from '../../../../core/src/cluster/rows.ts';
+import { OWNERS, ownerCodec, shardName } from '../../../../core/src/membership/rows.ts';
 import { heldWatch } from '../../../../core/test/cluster/held-watch.ts';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
 import { ERRORS } from '../../src/error-codes.ts';

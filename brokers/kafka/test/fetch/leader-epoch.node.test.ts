@@ -17,7 +17,7 @@ import {
 import { folderOf, restoreSnapshot, takeSnapshot } from '@robustmq/core/snapshot';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, type TestContext, test, vi } from 'vitest';
-import { OWNERS, ownerCodec, shardName } from '../../../../core/src/cluster/rows.ts';
+import { OWNERS, ownerCodec, shardName } from '../../../../core/src/membership/rows.ts';
 import { ShelfWorld } from '../../../../core/test/archive/shelf-world.ts';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
 import { durableMemoryEngine } from '../../../../core/test/storage/durable-memory-engine.ts';

@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import { checkBatch, systemClock } from '@robustmq/core';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { upkeep } from '../../../../core/src/shard/upkeep.ts';
+import { upkeep } from '../../../../core/src/shard/upkeep/upkeep.ts';
 import { at, committedOf } from '../../../../core/test/mirror/source-log.ts';
 import { batchesOfResponse } from '../../src/mirror/fetched-batches.ts';
 import { exactRecords, message, OLD_CODECS, timedBatch, wrapper } from './raw-records.ts';

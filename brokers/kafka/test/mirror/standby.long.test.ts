@@ -1,7 +1,7 @@
 import { systemClock } from '@robustmq/core';
 import { holdAnnotations, holdOn, mirrorsOf } from '@robustmq/core/internal';
 import { expect, test } from 'vitest';
-import { upkeep } from '../../../../core/src/shard/upkeep.ts';
+import { upkeep } from '../../../../core/src/shard/upkeep/upkeep.ts';
 import { batch } from '../../../../core/test/storage/harness.ts';
 import { detailsOf } from '../../src/mirror/source-details.ts';
 import { settingsNotTaken, settingsOf } from '../../src/mirror/topic-settings.ts';

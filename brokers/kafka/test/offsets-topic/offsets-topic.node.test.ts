@@ -1,7 +1,7 @@
 import { shardOf } from '@robustmq/broker-common';
 import { decodeRecords, forEachBatch, isControl, systemClock } from '@robustmq/core';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { upkeep } from '../../../../core/src/shard/upkeep.ts';
+import { upkeep } from '../../../../core/src/shard/upkeep/upkeep.ts';
 import { openNode } from '../../../../core/test/storage/harness.ts';
 import { committedIn } from '../../src/filtered/filtered-topics.ts';
 import { consumerGroups } from '../../src/groups/consumer-groups.ts';

@@ -2,7 +2,7 @@ import { silentLogger, systemClock } from '@robustmq/core';
 import { readerHoldsOn } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { applyRetention } from '../../../../core/src/shard/retention.ts';
+import { applyRetention } from '../../../../core/src/shard/upkeep/retention.ts';
 import { Link, numbered } from '../../../../test/support/bridge-site.ts';
 import { firstRecords } from '../../../common/src/queue/peek.ts';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';

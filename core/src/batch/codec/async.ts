@@ -2,7 +2,7 @@
  * Asynchronous compression for background work. The slow codecs run on libuv's thread pool, so they do not block the
  * event loop.
  */
-import '../../node-version.ts';
+import '../../runtime/node-version.ts';
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
 import type { Codec } from '../header.ts';

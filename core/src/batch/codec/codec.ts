@@ -7,7 +7,7 @@
  * verified only if its library does so, since the batch's CRC already covers the compressed bytes.
  */
 import zlib from 'node:zlib';
-import { StorageError } from '../../errors.ts';
+import { StorageError } from '../../runtime/errors.ts';
 import type { Codec } from '../header.ts';
 import { compressLz4, decompressLz4 } from './lz4.ts';
 import { compressSnappy, decompressSnappy } from './snappy.ts';

@@ -11,7 +11,7 @@
  *     block: length u32, bit 31 set when uncompressed | data | [checksum u32]
  */
 import { compressFrameSync } from 'lz4-napi';
-import { StorageError } from '../../errors.ts';
+import { StorageError } from '../../runtime/errors.ts';
 import { viewOf } from '../header.ts';
 import { DecodeYielder } from './decode-yielder.ts';
 import { xxh32 } from './xxh32.ts';

@@ -7,7 +7,7 @@
  * Every client reads the framing, so that is what is written.
  */
 import { compressSync, uncompress, uncompressSync } from 'snappy';
-import { StorageError } from '../../errors.ts';
+import { StorageError } from '../../runtime/errors.ts';
 import { BYTES_PER_TICK, DecodeYielder } from './decode-yielder.ts';
 import { free } from './free.ts';
 

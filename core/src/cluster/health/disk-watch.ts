@@ -1,4 +1,4 @@
-import type { Clock } from '../../world.ts';
+import type { Clock } from '../../runtime/world.ts';
 
 /** A disk is slow when most probes in this period were slow. */
 const WINDOW_MS = 3000;

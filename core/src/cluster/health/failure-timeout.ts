@@ -1,4 +1,4 @@
-import type { Clock } from '../../world.ts';
+import type { Clock } from '../../runtime/world.ts';
 
 export const DEFAULT_FAILURE_TIMEOUT_MS = 2000;
 /** The timeout never exceeds this multiple of the setting, so that a failover stays quick. */

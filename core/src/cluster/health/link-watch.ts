@@ -1,5 +1,5 @@
 import type { Nodes } from '../../broker.ts';
-import { isStorageError } from '../../errors.ts';
+import { isStorageError } from '../../runtime/errors.ts';
 import { MTU_PROBE } from './mtu-probe.ts';
 
 const SERVICE = 'cluster.ping';

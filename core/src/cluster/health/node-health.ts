@@ -1,9 +1,9 @@
+import { hasRole, type Impairment, type NodeTraits } from '../../broker/roles.ts';
 import type { Nodes } from '../../broker.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
-import type { Clock } from '../../world.ts';
-import type { Cluster } from '../cluster.ts';
-import { hasRole, type Impairment, type NodeTraits } from '../roles.ts';
-import { HEARTBEAT_INTERVAL_MS, type HealthReport, type HeartbeatRow } from '../rows.ts';
+import type { Cluster } from '../../membership/cluster.ts';
+import { HEARTBEAT_INTERVAL_MS, type HealthReport, type HeartbeatRow } from '../../membership/rows.ts';
+import type { Clock } from '../../runtime/world.ts';
 import { cutOffNodes } from './cut-off.ts';
 import { DiskWatch } from './disk-watch.ts';
 import { DEFAULT_FAILURE_TIMEOUT_MS, FailureTimeout, MAX_TIMEOUT_FACTOR } from './failure-timeout.ts';

@@ -4,10 +4,10 @@
  *
  * A store that refuses deletions collects expired snapshots without limit, so only the oldest of those are tracked.
  */
-import { Pace } from '../../async/pace.ts';
-import { deletionTime } from '../../deletion-clock.ts';
-import { errorMessage } from '../../error-message.ts';
-import type { Clock, Random } from '../../world.ts';
+import { Pace } from '../../runtime/async/pace.ts';
+import { deletionTime } from '../../runtime/deletion-clock.ts';
+import { errorMessage } from '../../runtime/error-message.ts';
+import type { Clock, Random } from '../../runtime/world.ts';
 import { isDamage, markedFiles, markOf } from '../damage-marks.ts';
 import type { SnapshotFolder } from '../folder.ts';
 import { PACK_NAME, SCHEDULED_NAME, type SnapshotManifest, timeOfName } from '../format.ts';

@@ -1,9 +1,9 @@
 /** Decides which records a scheduled snapshot leaves to an archive. */
 import type { Topic } from '../../adapter.ts';
 import { manifestKey, manifestRowCodec } from '../../archive/manifest-row.ts';
-import { sleep } from '../../async/sleep.ts';
-import { getTopicHold } from '../../topics/hold.ts';
-import { instancesOf } from '../../topics/tiers.ts';
+import { sleep } from '../../runtime/async/sleep.ts';
+import { getTopicHold } from '../../settings/hold.ts';
+import { instancesOf } from '../../settings/tiers.ts';
 import { isCompacted, type LiveCluster } from '../live-topics.ts';
 
 /** The topics from which Kafka Streams deletes the records that it has processed. */

@@ -3,7 +3,7 @@
  * snapshot since this cluster started empty, so it may be this one before its disks were lost.
  */
 import type { BlobStore } from '../../engine.ts';
-import type { Clock } from '../../world.ts';
+import type { Clock } from '../../runtime/world.ts';
 import { foldersIn, isRefused, lastSnapshot, topicNames } from '../catalog.ts';
 import type { SnapshotFolder } from '../folder.ts';
 import type { SnapshotManifest } from '../format.ts';

@@ -2,7 +2,7 @@
  * A pack is a file with the chunks or pages of many shards, followed by their SHA-256 in hex. Its name is never used
  * again, so a node that has lost the schedule cannot delete a file that its successor writes.
  */
-import type { Clock, Random } from '../../world.ts';
+import type { Clock, Random } from '../../runtime/world.ts';
 import { type SnapshotFolder, sha256Of } from '../folder.ts';
 import { type BlobRef, MAX_BLOB_BYTES } from '../format.ts';
 

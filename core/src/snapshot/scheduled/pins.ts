@@ -2,8 +2,8 @@
  * A pin keeps the schedule from pruning a snapshot while a drill reads it. It is an empty file among the manifests,
  * which the schedule lists anyway. The pin of a killed process expires.
  */
-import { sleep } from '../../async/sleep.ts';
-import type { Clock } from '../../world.ts';
+import { sleep } from '../../runtime/async/sleep.ts';
+import type { Clock } from '../../runtime/world.ts';
 import type { SnapshotFolder } from '../folder.ts';
 
 const PIN_MS = 3_600_000;

@@ -1,7 +1,7 @@
 /** The Meta row that names the node that takes scheduled snapshots, and its latest result. */
 import type { Meta } from '../../meta/port.ts';
 import { rowCodec } from '../../meta/row.ts';
-import type { Random } from '../../world.ts';
+import type { Random } from '../../runtime/world.ts';
 
 const KEY = 'cluster/snapshots';
 

@@ -1,16 +1,16 @@
 /** What the store has of each shard, and how to bring that up to a new cut. */
 import type { Topic } from '../../adapter.ts';
-import { sleep } from '../../async/sleep.ts';
-import { settlesWithin } from '../../async/timeout.ts';
-import { errorMessage } from '../../error-message.ts';
-import { isStorageError, StorageError } from '../../errors.ts';
-import { instancesOf } from '../../topics/tiers.ts';
+import { sleep } from '../../runtime/async/sleep.ts';
+import { settlesWithin } from '../../runtime/async/timeout.ts';
+import { errorMessage } from '../../runtime/error-message.ts';
+import { isStorageError, StorageError } from '../../runtime/errors.ts';
+import { instancesOf } from '../../settings/tiers.ts';
+import type { ShardEnd } from '../../storage/snapshot-pause.ts';
 import { type Cut, isDisturbed, shardKey, snapshotDisturbedError } from '../cut.ts';
 import { fileOf, type SnapshotFolder } from '../folder.ts';
 import type { BlobRef, SavedSegment, SavedShard, SnapshotManifest } from '../format.ts';
 import { forEachConcurrently } from '../jobs.ts';
 import { indexesOf, isCompacted, type LiveCluster } from '../live-topics.ts';
-import type { ShardEnd } from '../pause.ts';
 import { type Extent, saveShard } from '../save-shard.ts';
 import { isAlwaysCopied } from './left-out.ts';
 import type { PackWriter } from './packs.ts';

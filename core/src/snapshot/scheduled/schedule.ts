@@ -6,20 +6,20 @@
  * The commit to Meta fails if another node has taken the schedule over, so only one node ever prunes.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { sleep } from '../../async/sleep.ts';
-import { deletionTime } from '../../deletion-clock.ts';
 import type { BlobStore } from '../../engine.ts';
-import { errorMessage } from '../../error-message.ts';
-import { isStorageError, messageWithHint, RobustError } from '../../errors.ts';
-import { servicesOf } from '../../shared-services.ts';
-import type { Logger } from '../../world.ts';
+import { sleep } from '../../runtime/async/sleep.ts';
+import { deletionTime } from '../../runtime/deletion-clock.ts';
+import { errorMessage } from '../../runtime/error-message.ts';
+import { isStorageError, messageWithHint, RobustError } from '../../runtime/errors.ts';
+import { servicesOf } from '../../runtime/shared-services.ts';
+import type { Logger } from '../../runtime/world.ts';
+import { SnapshotPause } from '../../storage/snapshot-pause.ts';
 import { allSnapshotsIn, foldersIn, isUnreadable } from '../catalog.ts';
 import { snapshotDisturbedError } from '../cut.ts';
 import { isDamage } from '../damage-marks.ts';
 import { SnapshotFolder } from '../folder.ts';
 import { SCHEDULED_NAME, type SnapshotManifest, timeOfName } from '../format.ts';
 import { readOrigin } from '../origin-row.ts';
-import { SnapshotPause } from '../pause.ts';
 import { pruneSnapshots } from '../prune.ts';
 import { readTableRows, usesTableDirectory } from '../table-rows.ts';
 import { clusterFields, type TakeOptions } from '../take.ts';

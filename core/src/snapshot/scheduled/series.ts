@@ -1,8 +1,9 @@
 /** The scheduled snapshots that one node takes in a row. Each builds on the previous one, which stays in memory. */
-import { collect } from '../../async/collect.ts';
-import { sleep } from '../../async/sleep.ts';
-import { deletionTime } from '../../deletion-clock.ts';
-import type { Random } from '../../world.ts';
+import { collect } from '../../runtime/async/collect.ts';
+import { sleep } from '../../runtime/async/sleep.ts';
+import { deletionTime } from '../../runtime/deletion-clock.ts';
+import type { Random } from '../../runtime/world.ts';
+import { PAUSE_LEASE_MS } from '../../storage/snapshot-pause.ts';
 import { type AskNodes, cutLogs, newestEnds, shardKey, whileHeld } from '../cut.ts';
 import { fileOf, type SnapshotFolder } from '../folder.ts';
 import {
@@ -15,7 +16,6 @@ import {
 } from '../format.ts';
 import { indexesOf, type LiveCluster, readTopics, type TopicAtCut } from '../live-topics.ts';
 import { saveRows } from '../meta-rows.ts';
-import { PAUSE_LEASE_MS } from '../pause.ts';
 import { readTableRows } from '../table-rows.ts';
 import { Inventory } from './inventory.ts';
 import { ownArchives } from './left-out.ts';

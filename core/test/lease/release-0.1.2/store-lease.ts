@@ -5,14 +5,15 @@
  *     generation   advanced by the owner at its start and stop, after changes, and in answer to a claim
  *     claim        written by a process that cannot tell whether the last owner is still running
  */
-import { Condition } from '../../../src/async/condition.ts';
-import { Loop } from '../../../src/async/loop.ts';
-import { RecentCheck } from '../../../src/async/recent-check.ts';
-import { settlesWithin } from '../../../src/async/timeout.ts';
-import { isStorageError, StorageError } from '../../../src/errors.ts';
-import { outOfDateError, unfinishedError, unreadableError } from '../../../src/lease/refusals.ts';
+
+import { outOfDateError, unfinishedError, unreadableError } from '../../../src/guard/lease/refusals.ts';
 import type { FollowedRows } from '../../../src/meta/followed-rows.ts';
-import type { Clock, Logger, Random } from '../../../src/world.ts';
+import { Condition } from '../../../src/runtime/async/condition.ts';
+import { Loop } from '../../../src/runtime/async/loop.ts';
+import { RecentCheck } from '../../../src/runtime/async/recent-check.ts';
+import { settlesWithin } from '../../../src/runtime/async/timeout.ts';
+import { isStorageError, StorageError } from '../../../src/runtime/errors.ts';
+import type { Clock, Logger, Random } from '../../../src/runtime/world.ts';
 import {
   advanced,
   type Generation,

@@ -1,8 +1,8 @@
-import { Condition } from '../../../src/async/condition.ts';
-import { isStorageError, type StorageError } from '../../../src/errors.ts';
 import { FollowedRows } from '../../../src/meta/followed-rows.ts';
 import type { Meta } from '../../../src/meta/port.ts';
 import { rowsOf } from '../../../src/meta/rows-of.ts';
+import { Condition } from '../../../src/runtime/async/condition.ts';
+import { isStorageError, type StorageError } from '../../../src/runtime/errors.ts';
 import { type LeaseRow, leaseCodec } from './generation.ts';
 import { type LeasedStore, type LeaseOptions, type StoreEvent, StoreLease } from './store-lease.ts';
 

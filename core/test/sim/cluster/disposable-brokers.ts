@@ -1,8 +1,8 @@
 import { rowsOf } from '@robustmq/core/internal';
 import { segmentCodec as journalCodec } from '../../../../engines/journal/src/rows.ts';
 import { admit, admitted } from '../../../../meta/src/raft/join.ts';
-import { FIRST_DISPOSABLE_ID, removeDisposable } from '../../../src/cluster/disposable-rows.ts';
-import { segmentCodec } from '../../../src/shard/chain.ts';
+import { segmentCodec } from '../../../src/chain/chain.ts';
+import { FIRST_DISPOSABLE_ID, removeDisposable } from '../../../src/membership/disposable-rows.ts';
 import { REMOVE_AFTER_MS } from './sim-cluster.ts';
 
 /** The failure timeout, the removal delay, and time to delete the rows. */

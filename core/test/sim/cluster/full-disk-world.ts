@@ -55,11 +55,11 @@ export const INCIDENTS = {
 export const FULL_DISK_MUTANTS = [
   {
     name: 'the copy that keeps the producer state may not use the reserve',
-    changes: [{ file: 'shard/rewrite.ts', from: '...(mayUseReserve && { mayUseReserve }),', to: '' }],
+    changes: [{ file: 'shard/upkeep/rewrite.ts', from: '...(mayUseReserve && { mayUseReserve }),', to: '' }],
   },
   {
     name: 'a transaction marker may not use the reserve',
-    changes: [{ file: 'shard/next-segment.ts', from: '{ mayUseReserve: true }', to: '{}' }],
+    changes: [{ file: 'shard/write/next-segment.ts', from: '{ mayUseReserve: true }', to: '{}' }],
   },
 ];
 

@@ -1,4 +1,4 @@
-import { nodeCodec } from '../../../src/cluster/rows.ts';
+import { nodeCodec } from '../../../src/membership/rows.ts';
 import { DisposableBrokers } from './disposable-brokers.ts';
 import { Load } from './load.ts';
 import { SimCluster } from './sim-cluster.ts';

@@ -239,19 +239,24 @@ export class RejoinWorld {
   }
 }
 
-const mutant = (name, file, from, to) => ({ name, changes: [{ file: `cluster/${file}`, from, to }] });
+const mutant = (name, file, from, to) => ({ name, changes: [{ file, from, to }] });
 
 export const REJOIN_MUTANTS = [
-  mutant('a member is replaced despite its records', 'replacements.ts', 'segmentsAtRisk > 0', 'false'),
-  mutant('several members may be unconfirmed', 'replacements.ts', 'other !== undefined', 'false'),
-  mutant('replacements run concurrently', 'replacements.ts', '{ key: lock.key, revision: lock.revision },', ''),
-  mutant('an unconfirmed member may be a quorum', 'replacements.ts', 'needed === 1', 'false'),
-  mutant('an unconfirmed member gets local shards', 'cluster.ts', 'this.needsConfirmation(node, topic)', 'false'),
-  mutant('a replacement is ready at once', 'restoration.ts', 'return this.#isWaiting &&', 'return false &&'),
-  mutant('a restart ends the restoration', 'member.ts', 'restoring === true && { restoring }', 'false'),
+  mutant('a member is replaced despite its records', 'cluster/replacements.ts', 'segmentsAtRisk > 0', 'false'),
+  mutant('several members may be unconfirmed', 'cluster/replacements.ts', 'other !== undefined', 'false'),
+  mutant('replacements run concurrently', 'cluster/replacements.ts', '{ key: lock.key, revision: lock.revision },', ''),
+  mutant('an unconfirmed member may be a quorum', 'cluster/replacements.ts', 'needed === 1', 'false'),
+  mutant(
+    'an unconfirmed member gets local shards',
+    'membership/cluster.ts',
+    'this.needsConfirmation(node, topic)',
+    'false',
+  ),
+  mutant('a replacement is ready at once', 'cluster/restoration.ts', 'return this.#isWaiting &&', 'return false &&'),
+  mutant('a restart ends the restoration', 'cluster/member.ts', 'restoring === true && { restoring }', 'false'),
   mutant(
     'a node counts as running while it is listed as up',
-    'replacements.ts',
+    'cluster/replacements.ts',
     'await this.#runningNodes()',
     'undefined',
   ),

@@ -1,7 +1,7 @@
 import { noopMetrics } from '@robustmq/core';
 import memoryEngine from '@robustmq/engine-memory';
 import { expect, it } from 'vitest';
-import { segmentCodec } from '../../../src/shard/chain.ts';
+import { segmentCodec } from '../../../src/chain/chain.ts';
 import { TierStores } from '../../archive/tier-stores.ts';
 import { Load } from './load.ts';
 import { SimCluster } from './sim-cluster.ts';

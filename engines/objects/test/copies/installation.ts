@@ -2,7 +2,7 @@
 import { noopMetrics, sleep } from '@robustmq/core';
 import { inspectSegment, readChunk, resumeFromBackup, StoreLeases } from '@robustmq/core/internal';
 import memoryEngine from '@robustmq/engine-memory';
-import { segmentCodec } from '../../../../core/src/shard/chain.ts';
+import { segmentCodec } from '../../../../core/src/chain/chain.ts';
 import { POLICY, YearCluster } from '../year/cluster.ts';
 
 /** With all warnings in one list, as a server shows them. */

@@ -1,7 +1,7 @@
 import { encodeBatch, StorageError } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { skipAhead } from '../../../../core/src/cluster/lost-commits.ts';
+import { skipAhead } from '../../../../core/src/recovery/lost-commits.ts';
 import { at as copied, marker, mirrorOn } from '../../../../core/test/mirror/source-log.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { readAll } from '../../../../core/test/storage/harness.ts';

@@ -1,7 +1,7 @@
 /** Transactions with records before a sealed segment that the store has lost. */
 import { decodeRecords, encodeBatch, forEachBatch } from '@robustmq/core';
 import { describe, expect, test } from 'vitest';
-import { isVisibleToReaders } from '../../../../core/src/transactions/committed-records.ts';
+import { isVisibleToReaders } from '../../../../core/src/shard/state/committed-records.ts';
 import { Backup } from '../snapshots/backup.ts';
 import { lakeWorld } from '../year/lake-world.ts';
 import { MINUTE } from '../year/skipping-clock.ts';

@@ -13,9 +13,9 @@ import {
 import { manifestToRestore, RestoreChecks } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
+import { headCodec, segmentCodec } from '../../../../core/src/chain/chain.ts';
 import { CORE_SCHEMA } from '../../../../core/src/config/schema.ts';
 import { rowsOf } from '../../../../core/src/meta/rows-of.ts';
-import { headCodec, segmentCodec } from '../../../../core/src/shard/chain.ts';
 import { persistentEngine } from '../../../../core/test/sim/disks.ts';
 import { Process } from '../../../../core/test/sim/process.ts';
 import { openObjectArchive } from '../../src/archive.ts';

@@ -1,6 +1,6 @@
 /** The store refuses every write, whatever is deleted from it. */
 import { expect, test, vi } from 'vitest';
-import { rewrite } from '../../../../core/src/shard/rewrite.ts';
+import { rewrite } from '../../../../core/src/shard/upkeep/rewrite.ts';
 import { batch } from '../../../../core/test/storage/harness.ts';
 import { errorResponse } from '../support/bucket.ts';
 import { lakeWorld } from './lake-world.ts';

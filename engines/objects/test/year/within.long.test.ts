@@ -1,6 +1,6 @@
 import { encodeBatch, StorageError } from '@robustmq/core';
 import { describe, expect, it, vi } from 'vitest';
-import { sweepCopies } from '../../../../core/src/shard/rewrite.ts';
+import { sweepCopies } from '../../../../core/src/shard/upkeep/rewrite.ts';
 import { NO_FAULTS } from '../support/fault-profile.ts';
 import { DAY, HOUR, MINUTE } from './skipping-clock.ts';
 import { ARCHIVE, withinWorld } from './within-world.ts';

@@ -1,0 +1,67 @@
+/** A topic's archive tiers: `archive.to`, followed by the colder ones in `archive.tiers`. */
+import { type ArchiveTier, NO_ARCHIVE, type Topic, type TopicSettings } from '../adapter.ts';
+import { formatUnit } from '../runtime/units.ts';
+
+/** The maximum length of `archive.tiers`. */
+export const MAX_COLDER_TIERS = 4;
+/** The limits of `archive.within`. */
+export const MIN_WITHIN_MS = 5000;
+export const MAX_WITHIN_MS = 3_600_000;
+export const DEFAULT_KEEP_LOCAL_MS = 3_600_000;
+
+/** All archive tiers from the warmest to the coldest. Empty if `archive.to` is `none`, whatever `archive.tiers` is. */
+export function archiveTiers({ archive }: Pick<TopicSettings, 'archive'>): readonly ArchiveTier[] {
+  const { to, after, within, tiers = [] } = archive;
+  return to === NO_ARCHIVE ? [] : [{ to, after: within ?? after }, ...tiers];
+}
+
+/** A warning for each tier whose age the topic's records do not reach. */
+export function unreachedTierWarnings(settings: Pick<TopicSettings, 'archive' | 'retention' | 'cleanup'>): string[] {
+  const { retention, cleanup } = settings;
+  if (cleanup === 'compact' || retention.ms < 0) return [];
+  return archiveTiers(settings)
+    .filter(({ after }) => after >= retention.ms)
+    .map(
+      ({ to, after }) =>
+        `records move to ${to} after ${formatUnit('ms', after)}, but the retention deletes them after ${formatUnit('ms', retention.ms)}: raise retention.ms to keep them`,
+    );
+}
+
+export function isArchiveTier(settings: Pick<TopicSettings, 'archive'>, instance: string): boolean {
+  return archiveTiers(settings).some(({ to }) => to === instance);
+}
+
+/** The topic's engine, followed by the instances of its archive tiers. */
+export function instancesOf(settings: Pick<TopicSettings, 'engine' | 'archive'>): string[] {
+  return [settings.engine, ...archiveTiers(settings).map(({ to }) => to)];
+}
+
+/**
+ * Filters the colder tiers of a restored topic down to a valid list: each instance is available and used once, and ages
+ * increase.
+ */
+export function usableColderTiers(
+  { engine, archive }: Pick<TopicSettings, 'engine' | 'archive'>,
+  isAvailable: (instance: string) => boolean,
+): ArchiveTier[] {
+  const usable: ArchiveTier[] = [];
+  for (const tier of archive.tiers ?? []) {
+    const isUsed = [engine, archive.to, ...usable.map(({ to }) => to)].includes(tier.to);
+    if (isAvailable(tier.to) && !isUsed && tier.after > (usable.at(-1)?.after ?? archive.within ?? archive.after))
+      usable.push(tier);
+  }
+  return usable;
+}
+
+/** The largest batch that a topic's engine and all its tiers accept. */
+export function maxBatchBytesOf(
+  settings: TopicSettings,
+  engines: ReadonlyMap<string, { readonly capabilities: { readonly maxBatchBytes: number } }>,
+): number {
+  return Math.min(...instancesOf(settings).flatMap((name) => engines.get(name)?.capabilities.maxBatchBytes ?? []));
+}
+
+/** A topic's `engineSettings` apply only to the instance that it is written to. */
+export function configOn(instance: string, { settings }: Topic): TopicSettings['engineSettings'] | undefined {
+  return settings.engine === instance ? settings.engineSettings : undefined;
+}

@@ -1,0 +1,134 @@
+/**
+ * Frees the space of a segment that is mostly trimmed or beyond `retention.bytes`. Retention deletes only whole sealed
+ * segments, and on a full disk no append will ever complete the open one or push the oldest one out.
+ */
+
+import { CHAINS, type SegmentRow, SegmentStats, segmentCodec } from '../../chain/chain.ts';
+import { findNodeWithout, requireFeature } from '../../membership/used-features.ts';
+import type { Meta } from '../../meta/port.ts';
+import { rowsOf } from '../../meta/rows-of.ts';
+import { appliedRetention } from '../../topics/mirrored/settings.ts';
+import type { LogView } from '../log-view.ts';
+import { useSegment } from '../read/reading.ts';
+import { batchesOf } from '../write/recovery.ts';
+import { replace, stateAt } from './erasure.ts';
+import { heldFrom, trimTo } from './retention.ts';
+
+/** The records that stay are copied into the engine's reserve, which consumer state needs too. */
+const MAX_KEPT_BYTES = 8 * 1024 * 1024;
+/** An engine that needs no copy still has the segment read, which is not worth it for less than the rest. */
+const MAX_KEPT_SHARE = 0.95;
+
+type Extent = Pick<SegmentRow, 'instance' | 'base' | 'end' | 'bytes' | 'erasedTo'>;
+
+/** Seals the open segment if retention or {@link reclaimOldest} can then free its space. */
+export async function sealReclaimable(log: LogView): Promise<void> {
+  const { open } = log;
+  if (open === undefined || !log.environment.shortage.affects(open.row.instance)) return;
+  if (isReclaimable(log, { ...open.row, end: log.committed, bytes: open.stats.bytes })) await log.rollNow();
+}
+
+/** Shrinks the oldest segment to the records that must stay. Call it in a `rewrite` job. */
+export async function reclaimOldest(log: LogView): Promise<void> {
+  const [row] = log.rows;
+  if (row?.state !== 'SEALED' || !log.environment.shortage.affects(row.instance)) return;
+  if (row.end <= log.logStart || !isReclaimable(log, row)) return;
+  const keptBytes = retainedBytes(log, row);
+  if (keptBytes < untrimmedBytes(log, row)) {
+    const start = await startOfLast(log, row, keptBytes);
+    // the retention or a hold may have changed during the read
+    if (retainedBytes(log, row) > keptBytes) return;
+    await trimTo(log, start);
+  }
+  if (log.logStart <= (row.erasedTo ?? row.base)) return;
+  if (canDiscard(log, row) && (await findNodeWithout(log.environment.meta, 'trims-in-place')) === undefined)
+    await discardTrimmed(log, row);
+  else if (fitsReserve(log, row)) await replace(log, row, { mayUseReserve: true });
+}
+
+/** The ids of the topics with a segment that its engine has trimmed without a copy. */
+export async function topicsTrimmedInPlace(meta: Meta): Promise<string[]> {
+  const ids = new Set<string>();
+  for await (const { key, value } of rowsOf(meta, CHAINS)) {
+    const { trimmedInPlace, state } = segmentCodec.decode(value, key);
+    if (trimmedInPlace && state === 'SEALED') ids.add(key.split('/')[1] ?? '');
+  }
+  return [...ids];
+}
+
+function canDiscard(log: LogView, { instance }: Extent): boolean {
+  return log.environment.engines.get(instance)?.engine.discardTrimmed !== undefined;
+}
+
+/** After a crash, the row overstates the segment until this is repeated. */
+async function discardTrimmed(log: LogView, row: SegmentRow): Promise<void> {
+  const offset = Math.min(log.logStart, row.end);
+  // the engine may keep some trimmed bytes, so erasure.ts must still rewrite the segment in its time
+  const erasedTo = offset - 1;
+  if (row.erasedTo === erasedTo || !log.isDecided(row)) return;
+  await requireFeature(log.environment, 'trims-in-place');
+  const state = await stateAt(log, row, offset);
+  const { appendMaxTs: _, ...stats } = (await statsFrom(log, row, offset)).fields();
+  await log.own();
+  const update = (fields: Partial<SegmentRow>): Promise<unknown> =>
+    log.change(() => {
+      const current = log.rows.find(({ id }) => id === row.id);
+      return current && { puts: [{ ...current, ...fields }] };
+    });
+  // recorded first, so that `rollback check` finds it after a crash
+  if (!row.trimmedInPlace) await update({ trimmedInPlace: true });
+  // the cached reader may be the segment's writer, whose guard takes a gap for damage
+  log.environment.readers.drop(row.id);
+  await log.environment.engines
+    .get(row.instance)
+    ?.engine.discardTrimmed?.(row.id, { offset, state, bytes: stats.bytes });
+  await update({ ...stats, erasedTo });
+}
+
+function statsFrom(log: LogView, row: SegmentRow, from: number): Promise<SegmentStats> {
+  return useSegment(log, row, async (reader) => {
+    const stats = new SegmentStats(log.topic.internal);
+    for await (const { header, bytes, at } of batchesOf(reader, { from, end: row.end }))
+      stats.add(header, bytes, at, 0);
+    return stats;
+  });
+}
+
+function isReclaimable(log: LogView, extent: Extent): boolean {
+  if (extent.bytes === 0 || extent.end > log.lastStable) return false;
+  return canDiscard(log, extent) ? keptBytesOf(log, extent) <= extent.bytes * MAX_KEPT_SHARE : fitsReserve(log, extent);
+}
+
+function fitsReserve(log: LogView, extent: Extent): boolean {
+  return keptBytesOf(log, extent) <= Math.min(MAX_KEPT_BYTES, extent.bytes / 2);
+}
+
+function keptBytesOf(log: LogView, extent: Extent): number {
+  return Math.min(untrimmedBytes(log, extent), retainedBytes(log, extent));
+}
+
+/** An estimate that assumes records of equal size. The engine refuses a copy that does not fit. */
+function untrimmedBytes({ logStart }: LogView, { base, end, bytes, erasedTo = base }: Extent): number {
+  return bytes * Math.min(1, (end - logStart) / (end - erasedTo));
+}
+
+/** How many of the segment's bytes `retention.bytes` covers. */
+function retainedBytes(log: LogView, { end, bytes }: Extent): number {
+  const retention = appliedRetention(log.topic);
+  const isKept = log.environment.pause.isRetentionPaused || heldFrom(log) < end;
+  if (isKept || retention.bytes < 0) return bytes;
+  const openBytes = log.open !== undefined && log.open.row.base >= end ? log.open.stats.bytes : 0;
+  return retention.bytes - log.rows.reduce((sum, row) => sum + (row.base >= end ? row.bytes : 0), openBytes);
+}
+
+/** The highest offset from which the segment has at least `bytes`. */
+function startOfLast(log: LogView, row: SegmentRow, bytes: number): Promise<number> {
+  return useSegment(log, row, async (reader) => {
+    let leftBytes = canDiscard(log, row) ? (await statsFrom(log, row, row.base)).bytes : row.bytes;
+    for await (const { header } of batchesOf(reader, { from: row.base, end: row.end })) {
+      leftBytes -= header.bytes;
+      if (leftBytes < bytes) return header.baseOffset;
+    }
+    return row.base;
+  });
+}

@@ -1,0 +1,84 @@
+/** A shard's periodic background maintenance. Each step is cheap when there is nothing to do. */
+
+import type { SegmentRow } from '../../chain/chain.ts';
+import { Backoffs } from '../backoffs.ts';
+import { diskOf, remoteDiskOf } from '../environment.ts';
+import type { ShardLog } from '../log.ts';
+import { compactPass, dueCompaction } from './compaction.ts';
+import { eraseSome, sealTrimmed } from './erasure.ts';
+import { mergeGroup } from './grouping.ts';
+import { releaseMovedSegments } from './moved-segments.ts';
+import { reclaimOldest, sealReclaimable } from './reclaim.ts';
+import { applyRetention, sweepDeleting } from './retention.ts';
+import { type RewriteOptions, rewrite, sweepCopies } from './rewrite.ts';
+
+export async function upkeep(log: ShardLog): Promise<void> {
+  if (log.phase === 'new' || log.phase === 'stopped' || log.unavailable !== undefined) return;
+  if (log.open !== undefined && log.isOld(log.open, log.environment.clock.monotonic())) await log.rollNow();
+  // retry a handover that was requested earlier, when the node was down or an error occurred
+  const next = nodeWithLocalSegments(log) ?? log.environment.cluster?.targetOf(log.topic.id, log.index);
+  if (next !== undefined) return log.handOver(next);
+  const { pause } = log.environment;
+  await sealReclaimable(log);
+  if (!pause.isRetentionPaused) await applyRetention(log);
+  if (log.deleting.length > 0) {
+    await releaseMovedSegments(log);
+    await sweepDeleting(log);
+  }
+  await sealTrimmed(log);
+  // the shard never had a sealed segment: there is nothing to rewrite, and no unfinished copy to look up in Meta
+  if (log.open?.row.base === 0 || pause.isRewritingPaused(log)) return;
+  await log.copies.run('rewrite', async () => {
+    await log.copies.sweepOnce(() => sweepCopies(log));
+    await reclaimOldest(log);
+    await eraseSome(log);
+    await rewriteSome(log);
+  });
+}
+
+/** The node whose disk holds the shard's newest node-local segment, if that is another node and it can serve again. */
+function nodeWithLocalSegments({ environment, rows }: ShardLog): number | undefined {
+  const newest = rows.findLast((row) => diskOf(environment, row) !== undefined);
+  const node = newest && remoteDiskOf(environment, newest);
+  return node !== undefined && environment.cluster?.canServe(node) === true ? node : undefined;
+}
+
+const WHOLE_SHARD_KEY = 'all';
+
+/** Runs at most one rewrite per shard and round, so that other shards are not starved. */
+async function rewriteSome(log: ShardLog): Promise<void> {
+  const target = log.environment.engines.get(log.topic.settings.engine);
+  if (target === undefined || log.rows.length === 0) return;
+  log.rewriteBackoffs ??= new Backoffs();
+  const backoffs = log.rewriteBackoffs;
+  const now = log.environment.clock.monotonic();
+  if (backoffs.has(WHOLE_SHARD_KEY, now)) return;
+  const isNotBackedOff = (row: SegmentRow) => !backoffs.has(row.id, now);
+  let backoffKey = WHOLE_SHARD_KEY;
+  const unreadable = (row: SegmentRow) => {
+    backoffKey = row.id;
+  };
+  try {
+    await rewriteNext(log, isNotBackedOff, { to: target, unreadable });
+    backoffs.keepOnly(new Set(log.rows.map((row) => row.id)));
+  } catch (error) {
+    backoffs.add(backoffKey, log.environment.clock.monotonic(), error);
+    throw error;
+  }
+}
+
+async function rewriteNext(
+  log: ShardLog,
+  isNotBackedOff: (row: SegmentRow) => boolean,
+  options: Pick<RewriteOptions, 'to' | 'unreadable'>,
+): Promise<void> {
+  const { settings } = log.topic;
+  const scope = dueCompaction(log);
+  if (scope !== undefined && log.rows.every(isNotBackedOff)) {
+    await compactPass(log, scope, options);
+  } else {
+    const mayMerge = (row: SegmentRow) => isNotBackedOff(row) && log.isDecided(row);
+    const small = mergeGroup(log.rows, settings.engine, settings, mayMerge);
+    if (small.length > 0) await rewrite(log, small, options);
+  }
+}

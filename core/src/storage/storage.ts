@@ -1,0 +1,683 @@
+import type {
+  AlterTopicOptions,
+  AppendCapacity,
+  AppendGuard,
+  ClusterNode,
+  CreateTopicOptions,
+  InternalTopic,
+  Shard,
+  ShardFollower,
+  ShardOffsets,
+  ShardOwner,
+  StorageAdapter,
+  StoredOnInstance,
+  Topic,
+  TopicEvent,
+  TopicOverrides,
+  TopicReplication,
+} from '../adapter.ts';
+import { Manifests } from '../archive/manifests.ts';
+import { RestoreChecks } from '../archive/restore-checks.ts';
+import { SchemaCopies } from '../archive/schema-copies.ts';
+import { type ArchiveStatus, archiveStatusOf } from '../archive/status.ts';
+import type { Listener } from '../broker.ts';
+import { liveKey } from '../chain/chain.ts';
+import { handOverInBatches } from '../cluster/batch-handover.ts';
+import { ClusterClock } from '../cluster/cluster-clock.ts';
+import type { ClusterOperator } from '../cluster/operator.ts';
+import { Shards } from '../cluster/shards.ts';
+import { topicReplication } from '../cluster/topic-replication.ts';
+import { type Position, type WaitOptions, waitForAny } from '../cluster/wait-for-any.ts';
+import { localNodeProblems } from '../cluster/warnings.ts';
+import type { EngineInstance } from '../engine/instance.ts';
+import type { StorageStatus } from '../engine/status.ts';
+import type { EngineErasure, SegmentReader } from '../engine.ts';
+import type { LeaseContext } from '../guard/lease/store-leases.ts';
+import { Cluster } from '../membership/cluster.ts';
+import { nodesLacking } from '../membership/engines-everywhere.ts';
+import { notOwner } from '../membership/errors.ts';
+import { isFeature } from '../membership/features.ts';
+import { findNodeWithout, requireFeature } from '../membership/used-features.ts';
+import { Mirrors } from '../mirror/mirrors.ts';
+import { Pace } from '../runtime/async/pace.ts';
+import { sleep } from '../runtime/async/sleep.ts';
+import { settlesWithin } from '../runtime/async/timeout.ts';
+import { StorageError } from '../runtime/errors.ts';
+import { SharedServices } from '../runtime/shared-services.ts';
+import type { Timer } from '../runtime/world.ts';
+import { type DeleteOptions, Holds } from '../settings/hold.ts';
+import type { TopicPolicy, TopicRule } from '../settings/policy.ts';
+import { ruleOf } from '../settings/settings.ts';
+import { instancesOf, maxBatchBytesOf } from '../settings/tiers.ts';
+import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
+import type { ShardLog } from '../shard/log.ts';
+import type { Appended, StorageOptions } from '../shard/options.ts';
+import { offsetsWithGaps } from '../shard/read/reading.ts';
+import { LogShard } from '../shard/shard.ts';
+import { recordAllOn } from '../shard/write/acknowledged-end.ts';
+import { AppendFences } from '../shard/write/append-fences.ts';
+import { erasureDelayMs } from '../shard/write/segment-age.ts';
+import { LossAcceptance } from '../topics/accept-losses.ts';
+import { TopicChanges, unknownTopic } from '../topics/changes.ts';
+import { droppedBytes } from '../topics/dropped-segments.ts';
+import { withEngines } from '../topics/policy-risks.ts';
+import { ProducerIds } from '../topics/producer-ids.ts';
+import { shardLimitWarnings } from '../topics/shard-limit.ts';
+import { StoredBytes } from '../topics/stored.ts';
+import { TopicTable } from '../topics/table.ts';
+import { topicEvents } from '../topics/topic-events.ts';
+import { Background } from './background.ts';
+import { StorageCluster } from './cluster.ts';
+import { shardEnvironment } from './environment.ts';
+import type { InternalStorage, MoveOptions, PolicyOptions, Storage } from './interface.ts';
+import { layoutOf } from './layout/layout-of.ts';
+import type { LayoutQuery, LayoutReport } from './layout/report.ts';
+import { registerStorageGauges } from './metrics.ts';
+import { StoragePolicy } from './policy.ts';
+import { type PauseRequest, type PauseResponse, SnapshotPause } from './snapshot-pause.ts';
+import { storageStatus } from './status.ts';
+
+/** How long to wait for the shards of a new topic to get owners. */
+const OWNER_TIMEOUT_MS = 1000;
+/** How long to wait for all nodes to publish a new engine instance. */
+const ENGINE_TIMEOUT_MS = 10_000;
+/** The delay between gaining the last of several shards and scanning them for work. */
+const SCAN_AFTER_GAIN_MS = 5000;
+/** How long `close` waits for background work. */
+const CLOSE_TIMEOUT_MS = 1000;
+/** How long `close` waits to leave the cluster. The other nodes need about this long to detect a silent node anyway. */
+const LEAVE_TIMEOUT_MS = 3000;
+
+/**
+ * Opens the storage layer of a node. Topics are loaded from Meta, and shards are opened on first use.
+ * @throws CORRUPT, META_UNAVAILABLE, FORMAT_TOO_NEW
+ */
+export function openStorage(options: StorageOptions): Promise<Storage> {
+  return openInternalStorage(options);
+}
+
+export async function openInternalStorage(options: StorageOptions & LeaseContext): Promise<InternalStorage> {
+  let storage: NodeStorage | undefined;
+  const cluster = await Cluster.open({
+    ...options,
+    changed: (topicId, index) => storage?.ownerChanged(topicId, index),
+    nodesChanged: () => storage?.nodesChanged(),
+  });
+  storage = new NodeStorage(options, cluster);
+  try {
+    await storage.start(options.protectData === true && cluster === undefined);
+    return storage;
+  } catch (error) {
+    // otherwise the rest of the cluster would consider this node to be serving
+    if (cluster !== undefined) await storage.close();
+    throw error;
+  }
+}
+
+class NodeStorage implements InternalStorage {
+  readonly services: SharedServices = new SharedServices();
+  readonly holds: Holds;
+  readonly #environment: ShardEnvironment;
+  readonly #stopping = new AbortController();
+  readonly #table: TopicTable;
+  readonly #producerIds: ProducerIds;
+  readonly #shards: Shards;
+  readonly #stored: StoredBytes;
+  readonly #manifests: Manifests;
+  readonly #changes: TopicChanges;
+  #losses: LossAcceptance | undefined;
+  readonly #background: Background;
+  readonly #cluster: StorageCluster;
+  readonly #policies: StoragePolicy;
+  #isStarted = false;
+  #draining = false;
+  #scanTimer: Timer | undefined;
+
+  constructor(options: StorageOptions & LeaseContext, cluster: Cluster | undefined) {
+    const clock = options.clock instanceof ClusterClock ? options.clock : new ClusterClock(options.clock);
+    this.#environment = shardEnvironment(options, {
+      clock,
+      cluster,
+      signal: this.#stopping.signal,
+      lost: (topicId, index) => {
+        this.#shards.lost(topicId, index);
+        this.#background.scans.add(topicId);
+      },
+      damaged: (instance) => recordAllOn(instance, this.#shards.logs()),
+      needsRound: (topicId, index) => {
+        const log = this.#shards.log(topicId, index);
+        if (log !== undefined) this.#background.rounds.add(log);
+      },
+      mayDelete: (row) => this.#manifests.mayDelete(row) && !this.#isSpared(row.instance, options),
+      hiddenAgeMs: (topicId) => this.#manifests.hiddenAgeMs(topicId),
+      waitUntilListed: (topic) => this.#manifests.waitUntilListed(topic),
+    });
+    this.holds = this.services.set(Holds, this.#environment.holds);
+    this.services.set(SnapshotPause, this.#environment.pause);
+    this.services.set(AppendFences, this.#environment.fences);
+    this.#table = new TopicTable(options, withEngines(options.policy, options.engines));
+    this.#producerIds = new ProducerIds(
+      options.meta,
+      options.random,
+      () => this.services.get(Mirrors)?.hasSources === true,
+    );
+    this.#shards = new Shards(this.#environment, this.#table, () => this.#producerIds.next());
+    this.#stored = new StoredBytes(this.#environment, (id, index) => this.#shards.log(id, index));
+    const { manifestIntervalMs } = this.#environment.tuning;
+    this.#manifests = new Manifests({
+      ...options,
+      clock,
+      cluster: options.clusterId ?? '',
+      table: this.#table,
+      intervalMs: manifestIntervalMs,
+      wake: (instance) => this.#background.runManifests(instance),
+      committed: async (topic, index) => (await this.shard(topic, index).offsets()).committed,
+      released: () => this.#background.run('engines'),
+      pause: () => sleep(this.#environment, 1000),
+    });
+    this.services.set(RestoreChecks, this.#manifests.checks);
+    this.services.set(SchemaCopies, this.#manifests.schemas);
+    this.#changes = new TopicChanges(this.#environment, this.#table);
+    this.services.set(Mirrors, new Mirrors(this.#environment, this.#table, this.#changes, this.#shards));
+    this.#background = new Background({
+      environment: this.#environment,
+      table: this.#table,
+      manifests: this.#manifests,
+      logs: () => this.#shards.logs(),
+      isOpen: (id, index) => this.#shards.isInUse(id, index) && this.#shards.log(id, index)?.phase !== 'loading',
+      log: (topic, index) => this.#shards.shard(topic, index).log,
+    });
+    // unopened shards may have segments that now belong on another instance
+    this.#policies = new StoragePolicy(this.#environment, this.#table, () => this.#background.run('scan'));
+    const parts = { environment: this.#environment, table: this.#table, shards: this.#shards };
+    this.#cluster = new StorageCluster(options, {
+      ...parts,
+      clock,
+      background: this.#background,
+      applyPolicy: (policy) => this.#policies.apply(policy),
+    });
+    registerStorageGauges({ ...parts, loops: this.#background.loops });
+  }
+
+  get cluster(): ClusterOperator | undefined {
+    return this.#cluster.operator;
+  }
+
+  erasureOf(instance: string): EngineErasure | undefined {
+    return this.#environment.engines.get(instance)?.engine.erasure;
+  }
+
+  async unerasedBytes(instance: string): Promise<number | undefined> {
+    const erasure = this.erasureOf(instance);
+    if (erasure === undefined) return undefined;
+    return (await droppedBytes(this.#environment.meta, instance)) + (await erasure.pending()).bytes;
+  }
+
+  async start(holdsRiskyRules: boolean): Promise<void> {
+    await this.#table.start();
+    if (holdsRiskyRules) await this.#policies.holdRiskyRules();
+    this.#changes.warnIfInternalShardsDiffer();
+    await this.#shards.start();
+    // join before storing timestamps or deleting anything, since the cluster time also depends on the other nodes'
+    // clocks
+    await this.#cluster.join();
+    for (const { code, detail } of this.#policies.warnings()) this.#environment.logger.warn({ code }, detail);
+    await this.#manifests.start(this.#stopping.signal);
+    this.#table.listen((event) => this.#topicChanged(event));
+    for (const instance of this.#environment.engines.values()) this.#watchHealth(instance);
+    this.#background.start();
+    this.#isStarted = true;
+  }
+
+  acceptHeldRules(): Promise<void> {
+    return this.#policies.acceptHeldRules(this);
+  }
+
+  enginesChanged(added?: EngineInstance): void {
+    if (added !== undefined) this.#watchHealth(added);
+    this.#manifests.enginesChanged();
+    this.#background.enginesChanged();
+    this.#cluster.member?.enginesChanged();
+    // the batch size limit of a topic depends on its instances
+    this.#policies.apply(this.#table.policy);
+  }
+
+  waitForEngine(instance: string): Promise<void> {
+    return this.#waitForWatch(() => nodesLacking(instance, this.#environment.cluster).length > 0, ENGINE_TIMEOUT_MS);
+  }
+
+  #watchHealth(instance: EngineInstance): void {
+    instance.onHealth(({ status }) => {
+      this.#background.run('pressure');
+      if (status === 'ok') this.#retryMovesOn(instance.name);
+    });
+  }
+
+  // ---- topics
+
+  async createTopic(name: string, options: CreateTopicOptions = {}): Promise<Topic> {
+    const topic = await this.#changes.create(name, options);
+    if (!options.validateOnly) await this.#waitForOwners(topic);
+    return topic;
+  }
+
+  async internalTopic(name: InternalTopic): Promise<Topic> {
+    return this.#waitForOwners(await this.#changes.internal(name));
+  }
+
+  async ensureTopic(name: string, overrides?: TopicOverrides): Promise<Topic> {
+    return this.#waitForOwners(await this.#changes.ensure(name, overrides));
+  }
+
+  /** In a cluster, waits briefly until a new topic has owners, so that a client can use it immediately. */
+  async #waitForOwners(topic: Topic): Promise<Topic> {
+    await this.#waitForWatch(() => this.#environment.cluster?.isFullyAssigned(topic) === false);
+    return topic;
+  }
+
+  /**
+   * Waits briefly for Meta's watch to catch up. The wait ends when storage is closed: the watch has then stopped, and
+   * `sleep` no longer yields to the event loop.
+   */
+  async #waitForWatch(isBehind: () => boolean, timeoutMs = OWNER_TIMEOUT_MS): Promise<void> {
+    const { clock, signal } = this.#environment;
+    const until = clock.monotonic() + timeoutMs;
+    while (isBehind() && !signal.aborted && clock.monotonic() < until) await sleep(this.#environment, 5);
+  }
+
+  async alterTopic(name: string, changes: TopicOverrides, options: AlterTopicOptions = {}): Promise<Topic> {
+    const topic = await this.#changes.alter(name, changes, options);
+    if (options.validateOnly) return topic;
+    // apply the change before returning, so that all later appends follow it
+    await Promise.all(this.#shards.logsOf(topic.id).map((log) => log.updateTopic(topic)));
+    // unopened shards may have segments that now belong on another instance; #topicChanged scans archived topics
+    if (!this.isArchived(topic)) this.#background.runFor('scan', topic.id);
+    await this.#manifests.waitUntilListed(topic);
+    return topic;
+  }
+
+  async deleteTopic(name: string, options?: DeleteOptions): Promise<void> {
+    const topic = this.topic(name);
+    if (topic === undefined) throw unknownTopic(name);
+    const remove = async (): Promise<void> => {
+      // during the wait, another request may have deleted the topic and a new one may have taken its name
+      if (this.topic(name)?.id !== topic.id) throw unknownTopic(name);
+      await this.#changes.delete(name);
+      await this.#manifests.waitUntilListed(topic);
+      this.#background.runFor('upkeep', topic.id);
+    };
+    await this.holds.deleteWhenRead(topic, remove, options);
+  }
+
+  topic(name: string): Topic | undefined {
+    return this.#table.get(name)?.topic;
+  }
+
+  topicById(id: string): Topic | undefined {
+    return this.#table.byId(id)?.topic;
+  }
+
+  topicsAlike(name: string): Iterable<Topic> {
+    return this.#table.withSameFlatName(name);
+  }
+
+  isFull({ settings }: Topic): boolean {
+    return this.#environment.engines.get(settings.engine)?.health.status === 'full';
+  }
+
+  guardAppends(topic: Topic, guard: AppendGuard): () => void {
+    return this.#environment.guards.add(topic, guard);
+  }
+
+  appendCapacity(topic: Topic): Promise<AppendCapacity> | undefined {
+    return this.#environment.guards.of(topic)?.capacity();
+  }
+
+  outlivesNode({ settings }: Topic): boolean {
+    const { engines, cluster } = this.#environment;
+    const { placement, durability } = engines.get(settings.engine)?.capabilities ?? {};
+    // the quorum of a single node is its own disk
+    return placement === 'cluster' && (durability !== 'quorum' || cluster !== undefined);
+  }
+
+  maxBatchBytes({ settings }: Topic): number {
+    return maxBatchBytesOf(settings, this.#environment.engines);
+  }
+
+  replicationOf(topic: Pick<Topic, 'settings'>): TopicReplication {
+    const { engines, cluster, nodeId } = this.#environment;
+    const nodes = cluster?.registered() ?? [{ id: nodeId, isUp: true, isDraining: false }];
+    return topicReplication(topic, engines.get(topic.settings.engine), nodes);
+  }
+
+  async isDeleted(topicId: string): Promise<boolean> {
+    return (await this.#environment.meta.get(liveKey(topicId))) === undefined;
+  }
+
+  hasTopic(name: string): Promise<boolean> {
+    return this.#changes.exists(name);
+  }
+
+  /** @internal */
+  isArchived({ settings }: Topic): boolean {
+    return instancesOf(settings).some((name) => {
+      const instance = this.#environment.engines.get(name);
+      // this node may have failed to open the instance
+      return instance === undefined || instance.engine.shelf !== undefined;
+    });
+  }
+
+  /** @internal */
+  noteLinkedTopics(producerId: number, topicIds: readonly string[]): void {
+    this.#manifests.linked.committed(producerId, topicIds);
+  }
+
+  /** @internal Whether the topic's engine loses its records when the process ends. */
+  isVolatile({ settings }: Topic): boolean {
+    return this.#environment.engines.get(settings.engine)?.capabilities.durability === 'none';
+  }
+
+  topics(): Iterable<Topic> {
+    return this.#table.all();
+  }
+
+  get policy(): TopicPolicy {
+    return this.#table.policy;
+  }
+
+  get topicDefaults(): StorageAdapter['topicDefaults'] {
+    return { settings: this.#table.policy.defaults, autoCreate: this.#table.policy.autoCreate };
+  }
+
+  topicRule(name: string, annotations: TopicOverrides['annotations'] = {}): TopicRule | undefined {
+    return ruleOf(name, { annotations }, this.#table.policy.rules);
+  }
+
+  mappedShards(name: string): number | undefined {
+    const rows = [...(this.#environment.cluster?.nodes() ?? [])].filter(([, { state }]) => state !== 'removed');
+    const counts = rows.flatMap(([, row]) => row.mappedTopics?.find(([topic]) => topic === name)?.[1] ?? []);
+    return counts.length === 0 ? undefined : Math.max(...counts);
+  }
+
+  watch(signal: AbortSignal): AsyncGenerator<TopicEvent> {
+    return topicEvents(this.#table, signal, this.#stopping.signal);
+  }
+
+  setPolicy(policy: TopicPolicy, options?: PolicyOptions): void {
+    this.#policies.set(policy, this.#cluster.sharedPolicy, options);
+  }
+
+  sharePolicy(policy: TopicPolicy, options?: PolicyOptions): Promise<void> {
+    return this.#policies.share(policy, this.#cluster.sharedPolicy, options);
+  }
+
+  // ---- shards
+
+  ownerOf(topic: Topic, index: number): ShardOwner {
+    return this.#shards.ownerOf(topic, index);
+  }
+
+  shard(topic: Topic, index: number): Shard {
+    return this.#shards.shard(topic, index);
+  }
+
+  shards(topic: Topic): readonly Shard[] {
+    return Array.from({ length: topic.shards }, (_, index) => this.shard(topic, index));
+  }
+
+  ownShard(topic: Topic, index: number): Shard {
+    return new LogShard(this.#shards.shard(topic, index).log);
+  }
+
+  async shardFor(topicId: string, index: number, epoch: number): Promise<Shard> {
+    const { cluster, nodeId } = this.#environment;
+    const isBehind = (): boolean =>
+      (cluster?.ownerOf(topicId, index)?.epoch ?? epoch) < epoch || index >= (this.topicById(topicId)?.shards ?? 0);
+    await this.#waitForWatch(isBehind);
+    const topic = this.topicById(topicId);
+    if (topic === undefined) throw unknownTopic(topicId);
+    const owner = cluster?.ownerOf(topicId, index);
+    if (cluster !== undefined && owner?.node !== nodeId) throw notOwner(`${topic.name}/${index}`, owner);
+    return this.ownShard(topic, index);
+  }
+
+  openSegment(instance: string, id: string): Promise<SegmentReader> {
+    return instanceOf(this.#environment, instance).engine.openReader(id);
+  }
+
+  follow(topic: Topic, on: ShardFollower): () => void {
+    return this.#shards.follow(topic, on);
+  }
+
+  stored(topics: readonly Topic[]): Promise<readonly StoredOnInstance[]> {
+    return this.#stored.ofTopics(topics);
+  }
+
+  storedOnOwnShards(): Promise<readonly StoredOnInstance[]> {
+    return this.#stored.ofOwnShards([...this.topics()]);
+  }
+
+  allocateProducerId(): Promise<number> {
+    return this.#producerIds.next();
+  }
+
+  wait(positions: readonly Position[], options: WaitOptions): Promise<void> {
+    return waitForAny(this.#environment, positions, {
+      ...options,
+      open: (logs, onEach) => this.#shards.open(logs, onEach),
+    });
+  }
+
+  // ---- operations for the server
+
+  status(): StorageStatus {
+    return storageStatus({
+      engines: this.#environment.engines,
+      topics: this.#table,
+      logs: this.#shards.logs(),
+      loops: this.#background.loops,
+      absent: this.#background.absent,
+      draining: this.#draining,
+      replaced: this.#cluster.replaced,
+      notices: this.#policies.notices(),
+      cluster: [
+        ...this.#cluster.warnings(),
+        ...this.#policies.warnings(),
+        ...this.#background.warnings(),
+        ...this.#manifests.warnings(),
+        ...shardLimitWarnings(this.#table.shards, this.#environment.tuning.maxShards),
+      ],
+      impaired:
+        this.#cluster.member === undefined
+          ? []
+          : localNodeProblems(this.#environment.nodeId, this.#cluster.member.health),
+    });
+  }
+
+  nodeProblems(): StorageStatus['problems'] {
+    return this.#cluster.nodeProblems();
+  }
+
+  async archiveStatus(topicName?: string): Promise<ArchiveStatus> {
+    const unlisted = this.#manifests.unlisted().filter(({ topic }) => topicName === undefined || topic === topicName);
+    const listing = { manifests: this.#manifests.status(), ...(unlisted.length > 0 && { unlisted }) };
+    const topic = topicName === undefined ? undefined : this.topic(topicName);
+    if (topic === undefined) {
+      if (topicName !== undefined) throw unknownTopic(topicName);
+      // a shard that is unused since startup has not loaded its chain yet
+      const logs = [...this.#shards.logs()].filter(
+        (log) => log.phase !== 'new' && log.phase !== 'loading' && this.#shards.owns(log),
+      );
+      let all = 0;
+      for (const one of this.#table.all())
+        for (let index = 0; index < one.shards; index++) if (this.#shards.owns({ topic: one, index })) all++;
+      return { shards: archiveStatusOf(logs), shardsNotOpen: all - logs.length, ...listing };
+    }
+    return { shards: archiveStatusOf(await this.#shards.openOwn(topic)), shardsNotOpen: 0, ...listing };
+  }
+
+  async layout(topic: Topic, query: LayoutQuery): Promise<LayoutReport> {
+    return await layoutOf(await this.#shards.openOwn(topic), query, new Pace(this.#environment.clock));
+  }
+
+  async acceptLosses(topicName: string): Promise<readonly { shard: number; base: number; end: number }[]> {
+    const topic = this.topic(topicName);
+    if (topic === undefined) throw unknownTopic(topicName);
+    this.#losses ??= new LossAcceptance(this.#changes, this.#environment.clock);
+    const lostRanges = await this.#losses.accept(topic, this.shards(topic));
+    this.#cluster.monitor?.refresh();
+    // an unconfigured engine may no longer be needed
+    if (this.#background.absent.size > 0) this.#background.run('scan');
+    return lostRanges;
+  }
+
+  nodes(): readonly ClusterNode[] {
+    return this.#environment.cluster?.living() ?? [];
+  }
+
+  isIsolated(): boolean {
+    return this.#cluster.isIsolated();
+  }
+
+  async findNodeWithout(feature: string): Promise<number | undefined> {
+    const { cluster, meta } = this.#environment;
+    return cluster && (await findNodeWithout(meta, feature));
+  }
+
+  async requireFeature(feature: string, options?: { readonly validateOnly?: boolean }): Promise<void> {
+    if (!isFeature(feature)) throw new StorageError('INVALID_ARGUMENT', `this release has no feature ${feature}`);
+    await requireFeature(this.#environment, feature, options);
+  }
+
+  announce(listeners: readonly Listener[], mappedTopics?: ReadonlyMap<string, number>): Promise<void> {
+    return this.#cluster.announce(listeners, mappedTopics);
+  }
+
+  moveShard(topic: Topic, index: number, to: number, options?: MoveOptions): Promise<void> {
+    return this.#cluster.moveShard(topic, index, to, options);
+  }
+
+  offsetsInMemory(topic: Topic, index: number): ShardOffsets | undefined {
+    const log = this.#shards.log(topic.id, index);
+    return log?.isOpen && this.#shards.owns(log) ? offsetsWithGaps(log) : undefined;
+  }
+
+  appended(topic: Topic): Appended {
+    const sum = { records: 0, bytes: 0 };
+    for (const { appended } of this.#shards.logsOf(topic.id)) {
+      sum.records += appended.records;
+      sum.bytes += appended.bytes;
+    }
+    return sum;
+  }
+
+  pauseForSnapshot(request: PauseRequest): PauseResponse {
+    const owned = (): ShardLog[] => [...this.#shards.logs()].filter((log) => log.isOpen && this.#shards.owns(log));
+    return this.#environment.pause.answer(request, owned);
+  }
+
+  letGo(): void {
+    this.release();
+  }
+
+  release(): void {
+    this.#environment.pause.release();
+    this.#environment.coldReads.end();
+  }
+
+  async handOverInBatches(timeoutMs: number, batchShards?: number): Promise<void> {
+    const environment = this.#environment;
+    const { cluster } = environment;
+    if (cluster === undefined || this.#cluster.replaced !== undefined) return;
+    const topicById = (id: string): Topic | undefined => this.#table.byId(id)?.topic;
+    const log = (topic: Topic, index: number): ShardLog => this.#shards.shard(topic, index).log;
+    const hasOpenSegment = (id: string, index: number): boolean => this.#shards.log(id, index)?.open !== undefined;
+    await handOverInBatches({ environment, cluster, topicById, hasOpenSegment, log }, timeoutMs, batchShards);
+  }
+
+  async drain(): Promise<void> {
+    if (this.#draining) return;
+    this.#draining = true;
+    await this.#background.drain();
+  }
+
+  async close(): Promise<void> {
+    if (this.#stopping.signal.aborted) return;
+    this.release();
+    this.#scanTimer?.cancel();
+    // not awaited: a replica count in progress may wait for an engine, which is closed after this
+    void this.#cluster.monitor?.close();
+    void this.#cluster.restoration?.close();
+    this.#draining = true;
+    this.#stopping.abort();
+    const unwatched = this.#table.close();
+    for (const log of this.#shards.logs())
+      log.stop(new StorageError('CLOSED', 'the node is stopping', { where: log.where }));
+    // a round may be waiting for an unresponsive engine; it ends when the engine is closed, after this
+    await this.#waitAtMost(CLOSE_TIMEOUT_MS, this.#background.stop());
+    await this.#waitAtMost(CLOSE_TIMEOUT_MS, this.#policies.heldRules?.close());
+    // on timeout the other nodes detect the departure later; without a majority they cannot be notified
+    await this.#waitAtMost(LEAVE_TIMEOUT_MS, this.#cluster.member?.leave());
+    // anything still waiting for Meta fails when Meta is closed, after this
+    const { cluster } = this.#environment;
+    const followed = [unwatched, this.#cluster.sharedPolicy?.close(), cluster?.close(), this.#manifests.stopped()];
+    await this.#waitAtMost(LEAVE_TIMEOUT_MS, Promise.allSettled(followed));
+    this.#environment.deadlines.close();
+    // a reader that is still opening may retry Meta until its engine closes, which comes after this
+    await this.#waitAtMost(CLOSE_TIMEOUT_MS, this.#environment.readers.close());
+  }
+
+  /** Resolves when `settled` resolves or rejects, or after `ms`. */
+  async #waitAtMost(ms: number, settled: Promise<unknown> | undefined): Promise<void> {
+    if (settled !== undefined) await settlesWithin(this.#environment.clock, ms, settled).catch(() => {});
+  }
+
+  // ---- background
+
+  nodesChanged(): void {
+    this.#cluster.monitor?.refresh();
+    // replicas follow the state of their nodes
+    if (this.#isStarted) this.#background.run('engines');
+  }
+
+  ownerChanged(topicId: string, index: number): void {
+    this.#shards.ownerChanged(topicId, index);
+    const { cluster, clock } = this.#environment;
+    if (this.#shards.isInUse(topicId, index) || cluster?.owns(topicId, index) !== true) return;
+    // the shard is unused here, but may still have pending work
+    this.#background.scans.add(topicId);
+    this.#scanTimer?.cancel();
+    this.#scanTimer = clock.timer(SCAN_AFTER_GAIN_MS, () => this.#background.run('scan'));
+  }
+
+  #topicChanged(event: TopicEvent): void {
+    this.#shards.topicChanged(event);
+    const { id } = event.topic;
+    if (event.type === 'deleted') {
+      this.#background.scans.delete(id);
+      // the request may have gone to another node, whose disk may be full
+      if (this.#isStarted && this.#environment.cluster?.isController === true) this.#background.runFor('upkeep', id);
+    } else {
+      this.#background.scans.add(id);
+      // unopened shards cannot wait for the next periodic scan, and this node may not know that their store is full
+      const mayFreeStore = event.type === 'altered' && this.isArchived(event.topic);
+      if (this.#isStarted && (mayFreeStore || event.topic.settings.archive.within !== undefined))
+        this.#background.runFor('scan', id);
+      this.#cluster.member?.scheduleAssignment(id);
+    }
+  }
+
+  /** A key-value store deletes at once. An object engine delays that itself after a takeover. */
+  #isSpared(instance: string, { storeLeases }: LeaseContext): boolean {
+    const { engines, shortage, tuning } = this.#environment;
+    const engine = engines.get(instance)?.engine;
+    if (engine === undefined || engine.shelf || shortage.affects(instance)) return false;
+    return storeLeases?.sparesAll(engine.incarnation, erasureDelayMs(tuning) / 2) === true;
+  }
+
+  /** Retries the moves that failed on an unhealthy engine now, without waiting for their backoff. */
+  #retryMovesOn(instance: string): void {
+    const woken = [...this.#shards.logs()].filter((log) => log.moves.recovered(instance));
+    if (woken.length > 0) this.#background.run('moves');
+  }
+}
