@@ -6,9 +6,9 @@ import { type ErrorJson, errorToJson } from '../runtime/errors.ts';
 import type { Metrics } from '../runtime/world.ts';
 import { archiveTiers } from '../settings/tiers.ts';
 import type { ShardLog } from '../shard/log.ts';
-import { type Moving, mayMove } from '../shard/upkeep/moves.ts';
-import { scheduleOf, targetInstanceOf } from '../shard/upkeep/tiering.ts';
 import type { ManifestStatus } from './manifest-updater.ts';
+import { type Moving, mayMove } from './moves/moves.ts';
+import { scheduleOf, targetInstanceOf } from './moves/tiering.ts';
 import type { UnlistedStatus } from './unlisted-status.ts';
 
 export interface ArchiveStatus {

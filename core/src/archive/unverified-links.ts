@@ -1,5 +1,5 @@
 import type { Link, LinkedCommit } from '../batch/transactions/control-batch.ts';
-import { NEXT_SHARDS } from '../shard/state/links.ts';
+import { NEXT_SHARDS } from './links.ts';
 import { overlap, type ShardScan, type Span, union } from './shard-scan.ts';
 
 /** Transaction numbers by producer. */

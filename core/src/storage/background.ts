@@ -1,5 +1,7 @@
 import type { Topic } from '../adapter.ts';
 import type { Manifests } from '../archive/manifests.ts';
+import { type Route, tryMove } from '../archive/moves/moves.ts';
+import { Rounds } from '../archive/moves/rounds.ts';
 import { chainPrefix, segmentCodec } from '../chain/chain.ts';
 import type { StorageProblem } from '../engine/status.ts';
 import type { SegmentConfigs } from '../engine.ts';
@@ -13,18 +15,16 @@ import type { ShardEnvironment } from '../shard/environment.ts';
 import { needsOperator } from '../shard/failure.ts';
 import type { ShardLog } from '../shard/log.ts';
 import { instancesWithDrops, sweepDrops } from '../shard/upkeep/drops.ts';
-import { type Route, tryMove } from '../shard/upkeep/moves.ts';
 import { relievePressure } from '../shard/upkeep/pressure.ts';
-import { Rounds } from '../shard/upkeep/rounds.ts';
 import { upkeep } from '../shard/upkeep/upkeep.ts';
 import { DeletedTopics } from '../topics/deleted-topics.ts';
 import { ScanSchedule } from '../topics/scan-schedule.ts';
 import { followSegmentConfigs } from '../topics/segment-configs.ts';
-import { unopenedShardsWithWork } from '../topics/sweep.ts';
 import type { TopicTable } from '../topics/table.ts';
 import { EngineMaintenance } from './engine-maintenance.ts';
 import { ErasureChecks } from './erasure-checks.ts';
 import { absentEngine, MANIFEST_LOOP } from './status.ts';
+import { unopenedShardsWithWork } from './unopened-work.ts';
 
 const REOPEN_CONCURRENCY = 8;
 /** Thousands of seals at once would delay the heartbeats and appends of the other nodes beyond their timeouts. */

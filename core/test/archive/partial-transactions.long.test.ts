@@ -1,8 +1,8 @@
 import { encodeBatch, restoreArchive, StorageError, systemClock, systemRandom } from '@robustmq/core';
 import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { afterEach, expect, it } from 'vitest';
+import { linkParticipants } from '../../src/archive/links.ts';
 import { encodeEnd } from '../../src/batch/transactions/control-batch.ts';
-import { linkParticipants } from '../../src/shard/state/links.ts';
 import { consume } from '../storage/consume.ts';
 import { ShelfWorld } from './shelf-world.ts';
 

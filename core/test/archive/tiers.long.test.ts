@@ -1,9 +1,9 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { joinTiers } from '../../src/archive/join-tiers.ts';
+import { scheduleOf } from '../../src/archive/moves/tiering.ts';
 import { restoredChain } from '../../src/archive/restored-chain.ts';
 import { NODES, nodeCodec } from '../../src/membership/rows.ts';
 import { dropLocalCopy } from '../../src/shard/upkeep/retention.ts';
-import { scheduleOf } from '../../src/shard/upkeep/tiering.ts';
 import { restoredOverrides } from '../../src/snapshot/restored-settings.ts';
 import { Nodes } from '../cluster/nodes.ts';
 import { ArchiveWorld, MINUTE } from '../storage/archive-world.ts';

@@ -2,9 +2,9 @@
 
 import type { SegmentRow } from '../../chain/chain.ts';
 import { Backoffs } from '../backoffs.ts';
+import { compactPass, dueCompaction } from '../compaction/pass.ts';
 import { diskOf, remoteDiskOf } from '../environment.ts';
 import type { ShardLog } from '../log.ts';
-import { compactPass, dueCompaction } from './compaction.ts';
 import { eraseSome, sealTrimmed } from './erasure.ts';
 import { mergeGroup } from './grouping.ts';
 import { releaseMovedSegments } from './moved-segments.ts';

@@ -1,10 +1,10 @@
 /** Decides when an open segment is sealed because of its age. */
 import type { Topic } from '../../adapter.ts';
+import { maxSegmentAgeMs } from '../../archive/moves/tiering.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
 import { getTopicHold } from '../../settings/hold.ts';
 import { DEFAULT_SEGMENT_MS } from '../../settings/policy.ts';
 import type { StorageTuning } from '../options.ts';
-import { maxSegmentAgeMs } from '../upkeep/tiering.ts';
 
 const MIN_AGE_MS = 1000;
 export const DEFAULT_ERASE_WITHIN_MS = 86_400_000;

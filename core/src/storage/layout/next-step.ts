@@ -1,12 +1,12 @@
 /** Predicts what happens next to a shard's segments, with the functions that tiering and retention use. */
 
+import { mayMove } from '../../archive/moves/moves.ts';
+import { scheduleOf, targetInstanceOf } from '../../archive/moves/tiering.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
 import { retentionDates } from '../../mirror/ages.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import type { LogView } from '../../shard/log-view.ts';
-import { mayMove } from '../../shard/upkeep/moves.ts';
 import { expiredRows, heldFrom } from '../../shard/upkeep/retention.ts';
-import { scheduleOf, targetInstanceOf } from '../../shard/upkeep/tiering.ts';
 import { appliedRetention } from '../../topics/mirrored/settings.ts';
 import type { NextStep } from './report.ts';
 

@@ -1,7 +1,7 @@
 import { encodeBatch, StorageError } from '@robustmq/core';
 import { expect, test } from 'vitest';
+import { linkParticipants } from '../../../../core/src/archive/links.ts';
 import { getTopicHold, holdAnnotations } from '../../../../core/src/settings/hold.ts';
-import { linkParticipants } from '../../../../core/src/shard/state/links.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { Backup } from './backup.ts';
 import { ARCHIVED, keysOf, ON_BUCKET, open } from './world.ts';

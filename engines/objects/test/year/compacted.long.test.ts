@@ -2,7 +2,7 @@
 import { encodeBatch } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { linkParticipants } from '../../../../core/src/shard/state/links.ts';
+import { linkParticipants } from '../../../../core/src/archive/links.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { YearCluster } from './cluster.ts';
 import { DAY, HOUR, MINUTE } from './skipping-clock.ts';

@@ -2,7 +2,7 @@
 import { encodeBatch, sleep } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
-import { linkParticipants } from '../../../../core/src/shard/state/links.ts';
+import { linkParticipants } from '../../../../core/src/archive/links.ts';
 import { at as copied, mirrorOn } from '../../../../core/test/mirror/source-log.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { batch, readAll } from '../../../../core/test/storage/harness.ts';

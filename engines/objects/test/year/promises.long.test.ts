@@ -7,7 +7,7 @@ import { SchemaCopies } from '@robustmq/core/internal';
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { SchemaStore } from '../../../../brokers/common/src/schemas/store.ts';
-import { linkParticipants } from '../../../../core/src/shard/state/links.ts';
+import { linkParticipants } from '../../../../core/src/archive/links.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { cases, seed } from '../../../../test/support/seeds.ts';
 import { YearCluster } from './cluster.ts';

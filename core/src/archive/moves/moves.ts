@@ -12,12 +12,12 @@ import { Pace } from '../../runtime/async/pace.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { isStorageError, type StorageError } from '../../runtime/errors.ts';
 import { archiveTiers, instancesOf, isArchiveTier } from '../../settings/tiers.ts';
-import { Backoffs } from '../backoffs.ts';
-import { dropExpired } from '../compaction/drop-expired.ts';
-import { asStorageError } from '../failure.ts';
-import type { LogView } from '../log-view.ts';
-import { heldFrom } from './retention.ts';
-import { type RewriteOptions, rewrite } from './rewrite.ts';
+import { Backoffs } from '../../shard/backoffs.ts';
+import { asStorageError } from '../../shard/failure.ts';
+import type { LogView } from '../../shard/log-view.ts';
+import { heldFrom } from '../../shard/upkeep/retention.ts';
+import { type RewriteOptions, rewrite } from '../../shard/upkeep/rewrite.ts';
+import { dropExpired } from './drop-expired.ts';
 import { keptUntil, type Move, nextMerge, nextMove, targetInstanceOf } from './tiering.ts';
 
 /** A move in progress, for display. */

@@ -6,7 +6,7 @@
 import { NO_ARCHIVE, type TopicSettings } from '../../adapter.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
 import { archiveTiers, isArchiveTier } from '../../settings/tiers.ts';
-import { adjacentRuns, appendedFrom, tierMergeGroup, windowMergeGroup } from './grouping.ts';
+import { adjacentRuns, appendedFrom, tierMergeGroup, windowMergeGroup } from '../../shard/upkeep/grouping.ts';
 
 export interface Move {
   /** Adjacent segments that move together. */

@@ -9,8 +9,8 @@ import { Lanes } from '../../runtime/async/lanes.ts';
 import { Semaphore } from '../../runtime/async/semaphore.ts';
 import { sleep } from '../../runtime/async/sleep.ts';
 import type { Clock, Timer } from '../../runtime/world.ts';
-import type { ShardEnvironment } from '../environment.ts';
-import type { ShardLog } from '../log.ts';
+import type { ShardEnvironment } from '../../shard/environment.ts';
+import type { ShardLog } from '../../shard/log.ts';
 import { isRoundMove, type Route, tryMove } from './moves.ts';
 
 /** The limits of the moves, and of the merges, that run together. An engine holds their data in memory. */

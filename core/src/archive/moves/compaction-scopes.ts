@@ -7,9 +7,9 @@ import { NO_ARCHIVE } from '../../adapter.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { isArchiveTier } from '../../settings/tiers.ts';
-import type { ShardLog } from '../log.ts';
-import { appendedFrom } from './grouping.ts';
-import { heldFrom } from './retention.ts';
+import type { ShardLog } from '../../shard/log.ts';
+import { appendedFrom } from '../../shard/upkeep/grouping.ts';
+import { heldFrom } from '../../shard/upkeep/retention.ts';
 import { maxCompactionStepMs, targetInstanceOf } from './tiering.ts';
 
 export interface CompactionScope {

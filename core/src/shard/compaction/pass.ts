@@ -1,23 +1,29 @@
 /**
  * Decides when a topic is compacted and in which order its segments are rewritten. The rewriting itself is in
- * `../compaction`.
+ * `compact.ts`.
  */
 
 import { NO_ARCHIVE } from '../../adapter.ts';
+import {
+  bytesOf,
+  type CompactionScope,
+  compactionScopes,
+  isSealed,
+  isTooSoon,
+} from '../../archive/moves/compaction-scopes.ts';
+import { maxSegmentAgeMs } from '../../archive/moves/tiering.ts';
 import { abortedIn } from '../../batch/transactions/aborted.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
 import { isWeaker } from '../../engine/instance.ts';
 import { Pace } from '../../runtime/async/pace.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
-import { compact } from '../compaction/compact.ts';
-import { DecidedTransactions } from '../compaction/decided-transactions.ts';
-import { mapKeys } from '../compaction/map-keys.ts';
 import { instanceOf } from '../environment.ts';
 import type { ShardLog } from '../log.ts';
-import { bytesOf, type CompactionScope, compactionScopes, isSealed, isTooSoon } from './compaction-scope.ts';
-import { adjacentRuns, appendedFrom } from './grouping.ts';
-import { type RewriteOptions, readRows, rewrite } from './rewrite.ts';
-import { maxSegmentAgeMs } from './tiering.ts';
+import { adjacentRuns, appendedFrom } from '../upkeep/grouping.ts';
+import { type RewriteOptions, readRows, rewrite } from '../upkeep/rewrite.ts';
+import { compact } from './compact.ts';
+import { DecidedTransactions } from './decided-transactions.ts';
+import { mapKeys } from './map-keys.ts';
 
 /** Maximum keys per pass. Each takes 24 bytes of memory, and 50% more while the map grows. */
 const MAX_KEYS = 1_000_000;

@@ -1,14 +1,14 @@
 /** Finds the background work of shards that have not been used since startup. */
 
 import type { TopicSettings } from '../adapter.ts';
+import { mayMove } from '../archive/moves/moves.ts';
+import { maxCompactionStepMs, scheduleOf, targetInstanceOf } from '../archive/moves/tiering.ts';
 import { headCodec, isUnsealed, type SegmentRow, segmentCodec } from '../chain/chain.ts';
 import { pagesOf } from '../meta/rows-of.ts';
 import { deletionTime } from '../runtime/deletion-clock.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import { isNeighbor, isPartlyTrimmed, trimDueAt } from '../shard/upkeep/erasure.ts';
-import { mayMove } from '../shard/upkeep/moves.ts';
-import { maxCompactionStepMs, scheduleOf, targetInstanceOf } from '../shard/upkeep/tiering.ts';
-import type { TopicTable } from './table.ts';
+import type { TopicTable } from '../topics/table.ts';
 
 export interface ScanOptions {
   /** All topics if absent. */
