@@ -1,5 +1,6 @@
 /** Shows where a topic's segments are stored, and moves them to another engine. */
 import type { SegmentInfo } from '@robustmq/core';
+import type { DescribedSegment } from '@robustmq/core/internal';
 import { h } from 'preact';
 import { useState } from 'preact/hooks';
 import type { EngineJson } from '../src/features/cost/usage-routes.ts';
@@ -72,6 +73,7 @@ function segmentTable({ segments = [] }: Shard, engines: Engines['engines'], now
   return table(segments, {
     Engine: ({ instance }) => h(EngineName, { instance }),
     State: ({ state, keptUntil }) => (keptUntil ? `copy, kept for ${duration(keptUntil - now)}` : state.toLowerCase()),
+    'Waiting for': ({ waitsFor }: DescribedSegment) => waitsFor?.join('; '),
     '#Base': ({ base }) => count(base),
     '#End': ({ end }) => count(end),
     '#Size': ({ bytes }) => size(bytes),

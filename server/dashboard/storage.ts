@@ -113,7 +113,7 @@ function nextSteps({ next, segments }: TierJson, now: number, holder: string): V
 }
 
 function holderOf(topic: TopicJson): string {
-  if (!writesTable(topic)) return 'a reader';
+  if (!writesTable(topic)) return topic.heldBy === undefined ? 'a transaction or a snapshot' : 'a reader';
   return topic.heldBy === undefined ? 'the table' : 'a reader or the table';
 }
 

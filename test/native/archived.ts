@@ -2,6 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
 import { expect, vi } from 'vitest';
+import { Moves } from '../../core/src/archive/moves/moves.ts';
 import { type CommandResult, command } from '../../server/test/node-fixture.ts';
 import { type EngineSettings, startIn } from './stress.ts';
 
@@ -54,7 +55,7 @@ export async function fillArchive(cwd: string, cold: EngineSettings): Promise<vo
       // the segments that a merge has replaced would otherwise stay until the next start
       await vi.waitFor(async () => {
         const isBusy = ({ log }) =>
-          log.copies.isRunning('rewrite') || log.deleting.length + log.moves.routes().length > 0;
+          log.copies.isRunning('rewrite') || log.deleting.length + log.part(Moves).routes().length > 0;
         expect(shards.some(isBusy)).toBe(false);
         expect((await archive('verify')).out).toContain('No other objects are in the store');
       }, ARCHIVE_WAIT_OPTIONS);

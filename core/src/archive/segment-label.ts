@@ -1,8 +1,9 @@
 /** What an engine stores with a segment's first append, so that a restore can place it without a manifest. */
-import type { Topic } from '../adapter.ts';
-import { headCodec, headKey, type SegmentRow } from '../chain/chain.ts';
+
+import { headCodec, headKey } from '../chain/chain.ts';
 import type { Meta } from '../meta/port.ts';
 import type { Clock } from '../runtime/world.ts';
+import type { ChainView } from '../shard/chain-view.ts';
 import { topicKey } from '../topics/table.ts';
 import type { ArchivedTopic, MetaPosition } from './manifest.ts';
 import { describeTopic } from './manifest-contents.ts';
@@ -20,17 +21,11 @@ export interface SegmentLabel {
   readonly isSkipped?: true;
 }
 
-export interface LabeledShard {
-  readonly environment: { readonly meta: Meta; readonly clock: Clock; readonly clusterId?: string | undefined };
-  readonly topic: Topic;
-  readonly index: number;
-  readonly committed: number;
-  readonly rows: readonly SegmentRow[];
-}
-
-export async function segmentLabel(shard: LabeledShard, instance: string): Promise<string> {
-  const { environment, topic, index, rows } = shard;
-  const { meta, clock } = environment;
+export async function segmentLabel(
+  { meta, clock, clusterId = '' }: { readonly meta: Meta; readonly clock: Clock; readonly clusterId?: string },
+  { topic, index, rows, committed }: Pick<ChainView, 'topic' | 'index' | 'committed' | 'rows'>,
+  instance: string,
+): Promise<string> {
   const [head, manifests] = await Promise.all([meta.get(headKey(topic.id, index)), meta.get(manifestKey(instance))]);
   const { era = 0, durable } = manifests ? manifestRowCodec.decode(manifests.value, manifests.key) : NEW_MANIFESTS;
   // a promotion has an offset for each shard, so labels leave it out once a manifest has it
@@ -39,11 +34,11 @@ export async function segmentLabel(shard: LabeledShard, instance: string): Promi
   const isListed = row !== undefined && row.revision <= (durable.at(-1)?.topicsUpTo ?? 0);
   const gaps = rows.slice(rows.findLastIndex(({ state }) => state !== 'LOST') + 1);
   const label: SegmentLabel = {
-    cluster: environment.clusterId ?? '',
+    cluster: clusterId,
     topic: { ...described, ...(promoted && !isListed && { promoted }) },
     asOf: { era, revision: head?.revision ?? 0 },
     logStart: head === undefined ? 0 : headCodec.decode(head.value, head.key).logStart,
-    follows: gaps[0]?.base ?? shard.committed,
+    follows: gaps[0]?.base ?? committed,
     ...(gaps.length > 0 && gaps.every(({ skipped }) => skipped) && { isSkipped: true }),
   };
   return JSON.stringify(label);

@@ -7,8 +7,8 @@ import type { Metrics } from '../runtime/world.ts';
 import { archiveTiers } from '../settings/tiers.ts';
 import type { ShardLog } from '../shard/log.ts';
 import type { ManifestStatus } from './manifest-updater.ts';
-import { type Moving, mayMove } from './moves/moves.ts';
-import { scheduleOf, targetInstanceOf } from './moves/tiering.ts';
+import { Moves, type Moving } from './moves/moves.ts';
+import { dueMove, scheduleOf } from './moves/tiering.ts';
 import type { UnlistedStatus } from './unlisted-status.ts';
 
 export interface ArchiveStatus {
@@ -54,24 +54,19 @@ export function archiveStatusOf(logs: Iterable<ShardLog>): ShardArchiveStatus[] 
 }
 
 function shardStatus(log: ShardLog): ShardArchiveStatus | undefined {
-  const { environment, topic, moves } = log;
+  const { environment, topic } = log;
   const { archive, engine } = topic.settings;
   // fast path for most shards, since every scrape visits all of them
   if (archive.to === NO_ARCHIVE && log.rows.every((row) => row.instance === engine && row.archived !== true))
     return undefined;
   const wall = environment.clock.wall();
-  const waits = (row: SegmentRow): boolean => {
-    if (row.state !== 'SEALED') return false;
-    const home = targetInstanceOf(row, topic.settings, wall);
-    return home !== row.instance && mayMove(environment.engines, topic.settings, row, home);
-  };
-  const waiting = log.rows.filter(waits);
+  const waiting = log.rows.filter((row) => dueMove(environment, topic.settings, row));
   const archived = log.rows.filter((row) => row.archived === true && row.state === 'SEALED');
   if (archive.to === NO_ARCHIVE && waiting.length === 0 && archived.length === 0) return undefined;
   const due = waiting.flatMap((row) => dueSince(row, topic.settings) ?? []);
   const { error } = log.repairs;
-  const { moving } = moves;
-  const failure = error ? { to: archive.to, error, until: log.repairs.notBefore } : moves.failure;
+  const { moving, failure: ofMove } = log.part(Moves);
+  const failure = error ? { to: archive.to, error, until: log.repairs.notBefore } : ofMove;
   const tiers = archiveTiers(topic.settings);
   return {
     topic: topic.name,

@@ -1,11 +1,11 @@
 /** Computes the impact of stopping or removing a node on quorums and replicas, from Meta's current rows. */
 
-import { mayMove } from '../archive/moves/moves.ts';
 import { countMachines, hasRole, type RegisteredNode } from '../broker/roles.ts';
 import type { SegmentRow } from '../chain/chain.ts';
 import type { SegmentReplicas } from '../engine.ts';
 import { registeredNodes } from '../membership/cluster.ts';
 import type { Random } from '../runtime/world.ts';
+import { mayMove } from '../settings/tiers.ts';
 import { localSegments } from './only-copies.ts';
 import { describeQuorum, failuresTolerated, healthyOf, quorumsOf } from './quorums.ts';
 import {

@@ -2,13 +2,14 @@
  * The shards in use on this node. They are created on first use, opened and closed as their owner changes, and
  * announced to followers.
  */
+
 import type { ShardFollower, ShardOwner, Topic, TopicEvent } from '../adapter.ts';
 import { readStoredEpochs } from '../chain/stored-epochs.ts';
 import { notOwner, ownerDown, ownerUnknown } from '../membership/errors.ts';
 import { Pace } from '../runtime/async/pace.ts';
 import { StorageError } from '../runtime/errors.ts';
-import type { ShardEnvironment } from '../shard/environment.ts';
 import { ShardLog } from '../shard/log.ts';
+import type { LogEnvironment } from '../shard/log-parts.ts';
 import { LogShard } from '../shard/shard.ts';
 import { unknownTopic } from '../topics/changes.ts';
 import type { TopicTable } from '../topics/table.ts';
@@ -19,7 +20,7 @@ import { RoutedShard } from './routed-shard.ts';
 const OPEN_CONCURRENCY = 64;
 
 export class Shards {
-  readonly #environment: ShardEnvironment;
+  readonly #environment: LogEnvironment;
   readonly #table: TopicTable;
   readonly #allocateProducerId: () => Promise<number>;
   /** By topic id. */
@@ -30,7 +31,7 @@ export class Shards {
   /** Shared by all shards of this node that were never written. */
   readonly #ownerOfUnwritten: ShardOwner;
 
-  constructor(environment: ShardEnvironment, table: TopicTable, allocateProducerId: () => Promise<number>) {
+  constructor(environment: LogEnvironment, table: TopicTable, allocateProducerId: () => Promise<number>) {
     this.#environment = environment;
     this.#allocateProducerId = allocateProducerId;
     this.#table = table;

@@ -1,9 +1,13 @@
 /** The age of copied records. Kafka counts it from their timestamps, and a source of ours from their arrival. */
+
 import type { Topic } from '../adapter.ts';
 import type { BatchHeader } from '../batch/header.ts';
 import type { SegmentRow } from '../chain/chain.ts';
+import type { ChainView } from '../shard/chain-view.ts';
+import type { Arrival } from '../shard/features.ts';
+import { bytesOf } from '../shard/upkeep/grouping.ts';
 import { hasOwnRetentionTime } from '../topics/mirrored/settings.ts';
-import type { Arrival, TopicMirror } from '../topics/mirrored/state.ts';
+import type { TopicMirror } from '../topics/mirrored/state.ts';
 
 /** On a former mirror that was restored from an archive: wall time in ms. */
 const RETAINED_SINCE = 'robust.retained-since';
@@ -15,12 +19,6 @@ export interface CopyDate {
   readonly date: number;
   /** The batch is so much newer that it would keep those before it from expiring. */
   readonly startsSegment: boolean;
-}
-
-interface DatedLog {
-  readonly topic: Topic;
-  readonly index: number;
-  readonly rows: readonly SegmentRow[];
 }
 
 /** Dates the batches of one shard, in order. */
@@ -46,7 +44,7 @@ export class CopyDates {
 }
 
 /** Returns the time from which retention counts for a segment of this log. */
-export function retentionDates({ topic, index, rows }: DatedLog): (row: SegmentRow) => number {
+export function retentionDates({ topic, index, rows }: ChainView): (row: SegmentRow) => number {
   const { promoted, settings } = topic;
   const since = retainedSince(topic);
   if (promoted?.hadOwnRetention !== false) return (row) => Math.max(row.appendMaxTs, since);
@@ -61,13 +59,9 @@ export function retentionDates({ topic, index, rows }: DatedLog): (row: SegmentR
 }
 
 /** A source keeps up to a segment more than its size limit. Its copies may too, until new records fill the limit. */
-export function allowedExcess(
-  { topic: { promoted }, index, rows }: DatedLog,
-  limit: number,
-  openBytes: number,
-): number {
+export function allowedExcess({ topic: { promoted }, index, rows, open }: ChainView, limit: number): number {
   if (promoted?.sizeLimit?.bytes !== limit) return 0;
-  const written = rows.reduce((sum, row) => sum + (row.base >= (promoted.ends[index] ?? 0) ? row.bytes : 0), openBytes);
+  const written = bytesOf(rows.filter(({ base }) => base >= (promoted.ends[index] ?? 0))) + (open?.stats.bytes ?? 0);
   return written <= limit ? promoted.sizeLimit.excess : 0;
 }
 

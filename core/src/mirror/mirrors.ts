@@ -11,12 +11,14 @@ import { getTopicHold } from '../settings/hold.ts';
 import { resolveSettings, valueAt } from '../settings/settings.ts';
 import { maxBatchBytesOf } from '../settings/tiers.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
+import type { CopyOptions } from '../shard/features.ts';
 import type { ShardLog } from '../shard/log.ts';
-import { heldFrom, rowsPastRetention, trimTo } from '../shard/upkeep/retention.ts';
+import { pinnedFrom } from '../shard/pins.ts';
+import { pinsOn, rowsPastRetention } from '../shard/upkeep/pinned.ts';
+import { trimTo } from '../shard/upkeep/retention.ts';
 import type { TopicChanges } from '../topics/changes.ts';
 import { followsLogStart, rememberCompaction } from '../topics/mirrored/settings.ts';
 import type {
-  CopyOptions,
   MirrorOrigin,
   MirrorPosition,
   MirrorPromotion,
@@ -29,6 +31,7 @@ import type {
   TopicMirror,
 } from '../topics/mirrored/state.ts';
 import { retiredKey, type TopicTable, topicCodec } from '../topics/table.ts';
+import { Copier } from './copier.ts';
 import { promotedRow } from './promoted-row.ts';
 import { uncopiedState } from './uncopied-state.ts';
 
@@ -84,8 +87,17 @@ export class Mirrors {
   readonly #table: TopicTable;
   readonly #changes: TopicChanges;
   readonly #shards: Shards;
+  /** Waits briefly until a restore would know that the topic has been promoted. */
+  readonly #waitUntilListed: (topic: Topic) => Promise<void>;
 
-  constructor(environment: ShardEnvironment, table: TopicTable, changes: TopicChanges, shards: Shards) {
+  constructor(
+    environment: ShardEnvironment,
+    table: TopicTable,
+    changes: TopicChanges,
+    shards: Shards,
+    waitUntilListed: (topic: Topic) => Promise<void>,
+  ) {
+    this.#waitUntilListed = waitUntilListed;
     this.#environment = environment;
     this.#table = table;
     this.#changes = changes;
@@ -214,7 +226,7 @@ export class Mirrors {
   async position(shard: Shard): Promise<MirrorPosition> {
     const log = this.#logOf(shard);
     try {
-      return await log.copier.position();
+      return await log.part(Copier).position();
     } catch (error) {
       if (isStorageError(error, 'SEGMENT_LOST') && log.store.head.mirror?.isLost)
         await this.stop(log.topic, { cause: 'lost', message: error.message });
@@ -227,7 +239,7 @@ export class Mirrors {
    * Any other gets a gap, which aborts its open transactions.
    */
   async skipTo(shard: Shard, offset: number): Promise<void> {
-    await this.#logOf(shard).copier.skipTo(offset);
+    await this.#logOf(shard).part(Copier).skipTo(offset);
   }
 
   /**
@@ -238,20 +250,20 @@ export class Mirrors {
     const log = this.#logOf(shard);
     await log.opened();
     const { topic } = log;
-    const { pause, clock } = this.#environment;
-    if (topic.mirror?.state !== 'following' || pause.isRetentionPaused || sourceStart <= log.logStart) return;
+    const { clock } = this.#environment;
+    if (topic.mirror?.state !== 'following' || sourceStart <= log.logStart) return;
     const expiredEnd = followsLogStart(topic)
       ? sourceStart
       : (rowsPastRetention(log, topic.settings.retention, deletionTime(clock)).at(-1)?.end ?? 0);
     // the source's queue has finished what the source has deleted
     const queue = getTopicHold(topic);
-    await trimTo(log, Math.min(sourceStart, expiredEnd, heldFrom(log, queue), log.lastStable));
-    if (queue !== undefined && log.logStart < sourceStart) await log.copier.storeSourceStart(sourceStart);
+    await trimTo(log, Math.min(sourceStart, expiredEnd, pinnedFrom(pinsOn(log, 'expire', queue?.id))));
+    if (queue !== undefined && log.logStart < sourceStart) await log.part(Copier).storeSourceStart(sourceStart);
   }
 
   /** Aborts the open transactions of these producers at the log's end, without using an offset. */
   async abort(shard: Shard, producerIds: ReadonlySet<number>): Promise<void> {
-    await this.#logOf(shard).copier.abort(producerIds);
+    await this.#logOf(shard).part(Copier).abort(producerIds);
   }
 
   /** Step 1, which cannot be undone. Copying continues, and writes are still refused. */
@@ -263,7 +275,7 @@ export class Mirrors {
 
   /** Step 2, for each shard: ends copying, aborts open transactions and forgets the source's producers. */
   async promoteShard(shard: Shard): Promise<void> {
-    await this.#logOf(shard).copier.promote();
+    await this.#logOf(shard).part(Copier).promote();
   }
 
   /** By shard, from Meta: where its copied records end, or undefined until it has finished step 2. */
@@ -281,7 +293,7 @@ export class Mirrors {
 
   /** For a promoted shard: runs one `append` at a time, and stores its result as the head's `lateEnd`. */
   async copyLate(shard: Shard, append: (head: MirrorHead) => Promise<number>): Promise<void> {
-    await this.#logOf(shard).copier.copyLate(append);
+    await this.#logOf(shard).part(Copier).copyLate(append);
   }
 
   /** Step 3: makes the topic writable. @returns false, without a change, until all shards have finished step 2 */
@@ -291,7 +303,7 @@ export class Mirrors {
     const changed = await this.#changes.changeMirror(topic, (row, _, mirror) =>
       heads.length < row.shards ? row : promotedRow(row, mirror, topic.settings, heads, at, queueStarts),
     );
-    await this.#environment.waitUntilListed(changed);
+    await this.#waitUntilListed(changed);
     return changed.mirror === undefined;
   }
 

@@ -1,5 +1,7 @@
 /** A topic's archive tiers: `archive.to`, followed by the colder ones in `archive.tiers`. */
+
 import { type ArchiveTier, NO_ARCHIVE, type Topic, type TopicSettings } from '../adapter.ts';
+import { type EngineInstance, isWeaker } from '../engine/instance.ts';
 import { formatUnit } from '../runtime/units.ts';
 
 /** The maximum length of `archive.tiers`. */
@@ -8,6 +10,16 @@ export const MAX_COLDER_TIERS = 4;
 export const MIN_WITHIN_MS = 5000;
 export const MAX_WITHIN_MS = 3_600_000;
 export const DEFAULT_KEEP_LOCAL_MS = 3_600_000;
+/** Before compaction, a record is sealed, archived, merged and left to settle. Each takes this part of its lag. */
+const COMPACTION_STEP_FRACTION = 1 / 5;
+
+export function hasTiers({ archive }: TopicSettings): boolean {
+  return archive.to !== NO_ARCHIVE;
+}
+
+export function hasRounds({ archive }: TopicSettings): boolean {
+  return archive.within !== undefined;
+}
 
 /** All archive tiers from the warmest to the coldest. Empty if `archive.to` is `none`, whatever `archive.tiers` is. */
 export function archiveTiers({ archive }: Pick<TopicSettings, 'archive'>): readonly ArchiveTier[] {
@@ -64,4 +76,35 @@ export function maxBatchBytesOf(
 /** A topic's `engineSettings` apply only to the instance that it is written to. */
 export function configOn(instance: string, { settings }: Topic): TopicSettings['engineSettings'] | undefined {
   return settings.engine === instance ? settings.engineSettings : undefined;
+}
+
+/** The longest that one step on the way to compaction in the archive may take. */
+export function maxCompactionStepMs({ cleanup, maxCompactionLagMs }: TopicSettings): number {
+  if (cleanup === 'delete' || maxCompactionLagMs === undefined) return Number.POSITIVE_INFINITY;
+  return Math.ceil(maxCompactionLagMs * COMPACTION_STEP_FRACTION);
+}
+
+/** The maximum age of an open segment, capped by the archive delay and the maximum compaction lag. */
+export function maxSegmentAgeMs(settings: TopicSettings): number {
+  const { segment, archive, cleanup, maxCompactionLagMs = segment.ms } = settings;
+  const age = cleanup === 'delete' ? segment.ms : Math.min(segment.ms, maxCompactionLagMs);
+  if (archive.to === NO_ARCHIVE) return age;
+  return Math.min(age, maxCompactionStepMs(settings), Math.max(archive.after, archive.within ?? 0));
+}
+
+/**
+ * Whether a segment may move. Data follows its topic to another engine unless it would be less safe there, in which
+ * case only new data goes there. Moves to and from the archive are always allowed, since the archive was chosen for
+ * this data.
+ */
+export function mayMove(
+  engines: ReadonlyMap<string, EngineInstance>,
+  settings: TopicSettings,
+  row: { readonly instance: string; readonly archived?: boolean },
+  target: string,
+): boolean {
+  const from = engines.get(row.instance);
+  const to = engines.get(target);
+  if (from === undefined || to === undefined) return false;
+  return row.archived === true || isArchiveTier(settings, target) || !isWeaker(to, from);
 }

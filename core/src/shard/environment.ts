@@ -9,8 +9,9 @@ import type { Meta } from '../meta/port.ts';
 import { StorageError } from '../runtime/errors.ts';
 import type { Counter } from '../runtime/world.ts';
 import type { Holds } from '../settings/hold.ts';
-import type { SnapshotPause } from '../storage/snapshot-pause.ts';
+import type { Origin, Pause, Tiers } from './features.ts';
 import type { StorageOptions, StorageTuning } from './options.ts';
+import type { Pins } from './pins.ts';
 import type { ColdReads } from './read/cold-reads.ts';
 import type { Deadlines } from './read/deadlines.ts';
 import type { ReaderCache } from './read/reader-cache.ts';
@@ -26,7 +27,9 @@ export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'polic
   readonly readers: ReaderCache;
   readonly coldReads: ColdReads;
   readonly counters: ShardCounters;
-  readonly pause: SnapshotPause;
+  readonly pins: Pins;
+  readonly pause: Pause;
+  readonly tiers: Tiers;
   readonly shortage: SpaceShortage;
   readonly guards: AppendGuards;
   readonly fences: AppendFences;
@@ -40,14 +43,7 @@ export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'polic
   readonly chainMeta: Meta;
   /** `undefined` for a single node, which owns everything. */
   readonly cluster: Cluster | undefined;
-  /** Called when a shard of a topic with `archive.within` may have new records to archive. */
-  needsRound(topicId: string, shard: number): void;
-  /** False for a segment that its archive's newest manifest still references. */
-  mayDelete(row: { readonly instance: string; readonly id: string }): boolean;
-  /** The age of the oldest transaction in the topic that a restore may hide. */
-  hiddenAgeMs(topicId: string): number;
-  /** Waits briefly until a restore would know that the topic has been promoted. */
-  waitUntilListed(topic: Topic): Promise<void>;
+  originOf(topic: Topic): Origin;
   /** Called when an open segment on the instance has lost records. */
   damaged(instance: string): void;
   /** Called when another node has taken over a shard. */

@@ -1,6 +1,8 @@
 import type { TransactionEnd } from '../adapter.ts';
 import type { StorageError } from '../runtime/errors.ts';
 import type { ChainRows } from './chain-rows.ts';
+import type { ShardEnvironment } from './environment.ts';
+import type { CopyOptions } from './features.ts';
 import type { LogState } from './log-state.ts';
 import type { LogView } from './log-view.ts';
 import type { WaitSet } from './read/waiter.ts';
@@ -26,4 +28,11 @@ export interface PhaseHost extends LogView {
   requestRound(): void;
   refusal(): StorageError | undefined;
   lostOwnership(error: unknown): void;
+}
+
+export interface LogEnvironment extends ShardEnvironment {
+  /** Implements `Shard.copy`. */
+  readonly Copier: new (
+    parts: LogParts,
+  ) => { copy(batches: readonly Uint8Array[], options: CopyOptions): Promise<void> };
 }

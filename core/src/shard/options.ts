@@ -15,7 +15,7 @@ export interface StorageOptions {
   readonly commit?: string | undefined;
   /** Roles, zone and machine of this node. They matter only in a cluster. */
   readonly traits?: NodeTraits;
-  /** For the manifests of archives. */
+  /** For manifests. */
   readonly clusterId?: string;
   readonly meta: Meta;
   /** By instance name. */
@@ -70,7 +70,7 @@ export interface StorageTuning {
   readonly shardWindowBytes: number;
   /** The number of shards whose segments are moved concurrently, for each pair of source and target instance. */
   readonly movesAtOnce: number;
-  /** Interval between archive manifests. */
+  /** Interval between manifests. */
   readonly manifestIntervalMs: number;
   /** Creating or growing a topic is refused if all topics, except internal ones, would have more shards than this. */
   readonly maxShards?: number;

@@ -1,8 +1,9 @@
 import type { Topic } from '../adapter.ts';
 import type { Manifests } from '../archive/manifests.ts';
-import { type Route, tryMove } from '../archive/moves/moves.ts';
+import { Moves, type Route, tryMove } from '../archive/moves/moves.ts';
 import { Rounds } from '../archive/moves/rounds.ts';
 import { chainPrefix, segmentCodec } from '../chain/chain.ts';
+import { instancesWithDrops, sweepDrops } from '../cluster/sweep-drops.ts';
 import type { StorageProblem } from '../engine/status.ts';
 import type { SegmentConfigs } from '../engine.ts';
 import { rowsOf } from '../meta/rows-of.ts';
@@ -14,7 +15,6 @@ import { isStorageError, StorageError } from '../runtime/errors.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import { needsOperator } from '../shard/failure.ts';
 import type { ShardLog } from '../shard/log.ts';
-import { instancesWithDrops, sweepDrops } from '../shard/upkeep/drops.ts';
 import { relievePressure } from '../shard/upkeep/pressure.ts';
 import { upkeep } from '../shard/upkeep/upkeep.ts';
 import { DeletedTopics } from '../topics/deleted-topics.ts';
@@ -337,14 +337,14 @@ export class Background {
   }
 
   #planMoves(log: ShardLog): void {
-    for (const route of log.moves.routes())
+    for (const route of log.part(Moves).routes())
       if (!this.rounds.plan(log, route))
         this.#moves.add(`${route.from} to ${route.to}`, log, (progress) => this.#move(log, route, progress));
   }
 
   /** Makes one move. A shard under constant writes always has more to move, so it then queues behind the others. */
   async #move(log: ShardLog, route: Route, progress: () => void): Promise<void> {
-    if (await tryMove(log, () => log.moves.next(progress, route))) this.#planMoves(log);
+    if (await tryMove(log, () => log.part(Moves).next(progress, route))) this.#planMoves(log);
   }
 
   async #scanDue(): Promise<void> {

@@ -1,9 +1,13 @@
 import { combiningMeta } from '../meta/combining-meta.ts';
+import { Copier } from '../mirror/copier.ts';
+import { originOf } from '../mirror/origin.ts';
 import { loopUtilization } from '../runtime/system.ts';
 import { Holds } from '../settings/hold.ts';
 import { storageCounters } from '../shard/counters.ts';
 import { DEFAULT_TUNING, type ShardEnvironment } from '../shard/environment.ts';
+import type { LogEnvironment } from '../shard/log-parts.ts';
 import type { StorageOptions } from '../shard/options.ts';
+import { Pins } from '../shard/pins.ts';
 import { ColdReads } from '../shard/read/cold-reads.ts';
 import { Deadlines } from '../shard/read/deadlines.ts';
 import { ReaderCache } from '../shard/read/reader-cache.ts';
@@ -11,16 +15,12 @@ import { SpaceShortage } from '../shard/space-shortage.ts';
 import { AppendFences } from '../shard/write/append-fences.ts';
 import { AppendGuards } from '../shard/write/append-guards.ts';
 import { DispatchTurns } from '../shard/write/dispatch-turns.ts';
-import { SnapshotPause } from './snapshot-pause.ts';
 
 /** Creates what all shards of a node share. `own.clock` is the cluster's clock, and `options.clock` the machine's. */
 export function shardEnvironment(
   options: StorageOptions,
-  own: Pick<
-    ShardEnvironment,
-    'clock' | 'cluster' | 'signal' | 'lost' | 'damaged' | 'needsRound' | 'mayDelete' | 'hiddenAgeMs' | 'waitUntilListed'
-  >,
-): ShardEnvironment {
+  own: Pick<ShardEnvironment, 'clock' | 'cluster' | 'signal' | 'lost' | 'damaged' | 'pause' | 'tiers'>,
+): LogEnvironment {
   const { policy: _, tuning, busy = loopUtilization(), ...rest } = options;
   const counters = storageCounters(options.metrics);
   const appending: ShardEnvironment['appending'] = new Set();
@@ -37,7 +37,9 @@ export function shardEnvironment(
       held: counters.heldReads,
     }),
     counters,
-    pause: new SnapshotPause(options.clock),
+    pins: new Pins(),
+    originOf,
+    Copier,
     shortage: new SpaceShortage({ engines: options.engines, cluster: own.cluster, clock: options.clock }),
     guards: new AppendGuards(),
     fences: new AppendFences(options.clock, appending),

@@ -2,10 +2,14 @@
  * The work that a node pauses while a snapshot is taken. Every pause times out, because the node that requested it may
  * have died.
  */
-import type { Topic } from '../adapter.ts';
+
 import type { SegmentRow } from '../chain/chain.ts';
 import { sleep } from '../runtime/async/sleep.ts';
+import { deletionTime } from '../runtime/deletion-clock.ts';
 import type { Clock, Timer } from '../runtime/world.ts';
+import type { ChainView } from '../shard/chain-view.ts';
+import type { Pause } from '../shard/features.ts';
+import type { Pins } from '../shard/pins.ts';
 
 /** How long retention and compaction stay paused after the last request. */
 export const PAUSE_LEASE_MS = 15_000;
@@ -47,21 +51,9 @@ export interface ShardEnd {
   readonly chain?: string;
 }
 
-/** The fields of a shard's log that a pause reads. */
-interface PausedShard {
-  readonly topic: Topic;
-  readonly index: number;
-  readonly logStart: number;
-  readonly committed: number;
-  readonly lastStable: number;
-  readonly rows: readonly SegmentRow[];
-  readonly deleting: readonly SegmentRow[];
-  readonly epoch: number;
-}
+type PausedShard = ChainView & { readonly epoch: number };
 
-export class SnapshotPause {
-  /** Set by the schedule: the wall time as of which the newest snapshot has a topic. */
-  savedAt: ((topic: string) => number) | undefined;
+export class SnapshotPause implements Pause {
   readonly #clock: Clock;
   #lease: { readonly holder: string; readonly until: number; readonly compaction: boolean } | undefined;
   #briefUntil = Number.NEGATIVE_INFINITY;
@@ -83,20 +75,25 @@ export class SnapshotPause {
     return this.#lease !== undefined && this.#clock.monotonic() < this.#lease.until;
   }
 
-  /**
-   * Whether the shard's segments must not be rewritten now. Compaction could drop a record of the snapshot in favour of
-   * a newer one that is not in it.
-   */
-  isRewritingPaused({ topic }: PausedShard): boolean {
-    if (topic.settings.cleanup === 'delete') return false;
-    return this.isBrieflyPaused || (this.#isLeased && this.#lease?.compaction === true);
+  /** `clock` is the cluster's. */
+  register({ inShards }: Pins, clock: Clock): void {
+    const pin = { waitsFor: 'a snapshot that is being taken' };
+    inShards.set('paused retention', { against: ['expire'], of: () => this.isRetentionPaused && pin });
+    // compaction could drop a record of the snapshot in favour of a newer one that is not in it
+    const isCompactionPaused = (): boolean => this.isBrieflyPaused || (this.#isLeased && !!this.#lease?.compaction);
+    inShards.set('paused compaction', {
+      against: ['compact', 'rewrite', 'move'],
+      of: ({ topic }) => topic.settings.cleanup !== 'delete' && isCompactionPaused() && pin,
+    });
+    // a shortage of space must not shorten the grace period of what the snapshot may be reading
+    const keeps = ({ kept, deleteAfter = 0 }: SegmentRow): boolean => !kept && deleteAfter > deletionTime(clock);
+    inShards.set('paused deletion', { against: ['delete'], of: () => this.isRetentionPaused && { ...pin, keeps } });
   }
 
   async briefPauseEnded(signal: AbortSignal): Promise<void> {
     while (this.isBrieflyPaused && !signal.aborted) await sleep({ clock: this.#clock, signal }, POLL_MS);
   }
 
-  /** Runs an append to an internal topic immediately, or in call order once the hold is released. */
   whenReleased<T>(append: () => Promise<T>): Promise<T> {
     const hold = this.#hold;
     if (hold === undefined) return append();

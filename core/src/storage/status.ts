@@ -1,5 +1,6 @@
 /** What `/readyz` and `status` report about the storage layer. */
 
+import { Moves } from '../archive/moves/moves.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import type { Notice, StorageProblem, StorageStatus } from '../engine/status.ts';
 import type { Loop } from '../runtime/async/loop.ts';
@@ -41,9 +42,9 @@ export function storageStatus(parts: StatusParts): StorageStatus {
   const limitOf = (instance: string): number | undefined => parts.engines.get(instance)?.capabilities.maxBatchBytes;
   const tooLarge = new Map<string, string>();
   for (const log of parts.logs) {
-    const { topic, moves } = log;
-    if (moves.failure?.error.code === 'BATCH_TOO_LARGE' && instancesOf(topic.settings).includes(moves.failure.to))
-      tooLarge.set(topic.name, `a segment cannot move to ${moves.failure.to}: ${moves.failure.error.message}`);
+    const [{ topic }, { failure }] = [log, log.part(Moves)];
+    if (failure?.error.code === 'BATCH_TOO_LARGE' && instancesOf(topic.settings).includes(failure.to))
+      tooLarge.set(topic.name, `a segment cannot move to ${failure.to}: ${failure.error.message}`);
     if (log.index === 0) {
       for (const warning of exceededLimitWarnings(topic, limitOf)) tooLarge.set(topic.name, warning);
     }

@@ -17,6 +17,9 @@ import type {
   TopicReplication,
 } from '../adapter.ts';
 import { Manifests } from '../archive/manifests.ts';
+import { UNLISTED_COPY_PIN } from '../archive/moves/moved-sources.ts';
+import { Moves } from '../archive/moves/moves.ts';
+import { archiveHooks } from '../archive/moves/tiers.ts';
 import { RestoreChecks } from '../archive/restore-checks.ts';
 import { SchemaCopies } from '../archive/schema-copies.ts';
 import { type ArchiveStatus, archiveStatusOf } from '../archive/status.ts';
@@ -49,9 +52,11 @@ import { type DeleteOptions, Holds } from '../settings/hold.ts';
 import type { TopicPolicy, TopicRule } from '../settings/policy.ts';
 import { ruleOf } from '../settings/settings.ts';
 import { instancesOf, maxBatchBytesOf } from '../settings/tiers.ts';
-import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
+import { instanceOf } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
+import type { LogEnvironment } from '../shard/log-parts.ts';
 import type { Appended, StorageOptions } from '../shard/options.ts';
+import { Pins } from '../shard/pins.ts';
 import { offsetsWithGaps } from '../shard/read/reading.ts';
 import { LogShard } from '../shard/shard.ts';
 import { recordAllOn } from '../shard/write/acknowledged-end.ts';
@@ -117,7 +122,8 @@ export async function openInternalStorage(options: StorageOptions & LeaseContext
 class NodeStorage implements InternalStorage {
   readonly services: SharedServices = new SharedServices();
   readonly holds: Holds;
-  readonly #environment: ShardEnvironment;
+  readonly #environment: LogEnvironment;
+  readonly #pause: SnapshotPause;
   readonly #stopping = new AbortController();
   readonly #table: TopicTable;
   readonly #producerIds: ProducerIds;
@@ -135,6 +141,7 @@ class NodeStorage implements InternalStorage {
 
   constructor(options: StorageOptions & LeaseContext, cluster: Cluster | undefined) {
     const clock = options.clock instanceof ClusterClock ? options.clock : new ClusterClock(options.clock);
+    this.#pause = new SnapshotPause(options.clock);
     this.#environment = shardEnvironment(options, {
       clock,
       cluster,
@@ -144,16 +151,23 @@ class NodeStorage implements InternalStorage {
         this.#background.scans.add(topicId);
       },
       damaged: (instance) => recordAllOn(instance, this.#shards.logs()),
-      needsRound: (topicId, index) => {
-        const log = this.#shards.log(topicId, index);
-        if (log !== undefined) this.#background.rounds.add(log);
-      },
-      mayDelete: (row) => this.#manifests.mayDelete(row) && !this.#isSpared(row.instance, options),
-      hiddenAgeMs: (topicId) => this.#manifests.hiddenAgeMs(topicId),
-      waitUntilListed: (topic) => this.#manifests.waitUntilListed(topic),
+      pause: this.#pause,
+      tiers: archiveHooks({
+        ...options,
+        clock,
+        needsRound: (topicId, index) => {
+          const log = this.#shards.log(topicId, index);
+          if (log !== undefined) this.#background.rounds.add(log);
+        },
+        hiddenAgeMs: (topicId) => this.#manifests.hiddenAgeMs(topicId),
+      }),
     });
+    const pins = this.services.set(Pins, this.#environment.pins);
+    this.#pause.register(pins, clock);
+    pins.inShards.set('unlisted copy', UNLISTED_COPY_PIN);
+    pins.inStores.set('manifest', (segment) => !this.#manifests.mayDelete(segment) && "the archive's next manifest");
+    pins.inStores.set('lease', ({ instance }) => this.#isSpared(instance, options) && "the store's previous owner");
     this.holds = this.services.set(Holds, this.#environment.holds);
-    this.services.set(SnapshotPause, this.#environment.pause);
     this.services.set(AppendFences, this.#environment.fences);
     this.#table = new TopicTable(options, withEngines(options.policy, options.engines));
     this.#producerIds = new ProducerIds(
@@ -178,7 +192,8 @@ class NodeStorage implements InternalStorage {
     this.services.set(RestoreChecks, this.#manifests.checks);
     this.services.set(SchemaCopies, this.#manifests.schemas);
     this.#changes = new TopicChanges(this.#environment, this.#table);
-    this.services.set(Mirrors, new Mirrors(this.#environment, this.#table, this.#changes, this.#shards));
+    const listed = (topic: Topic): Promise<void> => this.#manifests.waitUntilListed(topic);
+    this.services.set(Mirrors, new Mirrors(this.#environment, this.#table, this.#changes, this.#shards, listed));
     this.#background = new Background({
       environment: this.#environment,
       table: this.#table,
@@ -573,7 +588,7 @@ class NodeStorage implements InternalStorage {
 
   pauseForSnapshot(request: PauseRequest): PauseResponse {
     const owned = (): ShardLog[] => [...this.#shards.logs()].filter((log) => log.isOpen && this.#shards.owns(log));
-    return this.#environment.pause.answer(request, owned);
+    return this.#pause.answer(request, owned);
   }
 
   letGo(): void {
@@ -581,7 +596,7 @@ class NodeStorage implements InternalStorage {
   }
 
   release(): void {
-    this.#environment.pause.release();
+    this.#pause.release();
     this.#environment.coldReads.end();
   }
 
@@ -677,7 +692,7 @@ class NodeStorage implements InternalStorage {
 
   /** Retries the moves that failed on an unhealthy engine now, without waiting for their backoff. */
   #retryMovesOn(instance: string): void {
-    const woken = [...this.#shards.logs()].filter((log) => log.moves.recovered(instance));
+    const woken = [...this.#shards.logs()].filter((log) => log.part(Moves).recovered(instance));
     if (woken.length > 0) this.#background.run('moves');
   }
 }

@@ -1,11 +1,11 @@
 /** Finds the background work of shards that have not been used since startup. */
 
 import type { TopicSettings } from '../adapter.ts';
-import { mayMove } from '../archive/moves/moves.ts';
-import { maxCompactionStepMs, scheduleOf, targetInstanceOf } from '../archive/moves/tiering.ts';
+import { dueMove, scheduleOf } from '../archive/moves/tiering.ts';
 import { headCodec, isUnsealed, type SegmentRow, segmentCodec } from '../chain/chain.ts';
 import { pagesOf } from '../meta/rows-of.ts';
 import { deletionTime } from '../runtime/deletion-clock.ts';
+import { maxCompactionStepMs } from '../settings/tiers.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import { isNeighbor, isPartlyTrimmed, trimDueAt } from '../shard/upkeep/erasure.ts';
 import type { TopicTable } from '../topics/table.ts';
@@ -121,13 +121,6 @@ function nextDueAt(row: SegmentRow, settings: TopicSettings, wall: number): numb
 function needsMaintenance(environment: ShardEnvironment, row: SegmentRow, settings: TopicSettings): boolean {
   if (isUnsealed(row) || row.state === 'DELETING' || isNeighbor(environment, row)) return true;
   if (row.archived && !row.compacted && Number.isFinite(maxCompactionStepMs(settings))) return true;
-  const wall = environment.clock.wall();
-  const targetInstance = targetInstanceOf(row, settings, wall);
-  if (
-    row.state === 'SEALED' &&
-    targetInstance !== row.instance &&
-    mayMove(environment.engines, settings, row, targetInstance)
-  )
-    return true;
+  if (dueMove(environment, settings, row) !== undefined) return true;
   return settings.retention.ms >= 0 && row.appendMaxTs + settings.retention.ms < deletionTime(environment.clock);
 }

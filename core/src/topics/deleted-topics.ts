@@ -9,7 +9,8 @@ import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { pagesOf, rowsOf } from '../meta/rows-of.ts';
 import { Lanes } from '../runtime/async/lanes.ts';
 import { deletionTime } from '../runtime/deletion-clock.ts';
-import { isEmptied, type ShardEnvironment } from '../shard/environment.ts';
+import type { ShardEnvironment } from '../shard/environment.ts';
+import { deleteSegment } from '../shard/upkeep/deletion.ts';
 import { delegateDeletion, delegateTopicDeletion } from '../shard/upkeep/drops.ts';
 import { deleteWithPrefix, emptyPrefixes } from '../shard/upkeep/empty-prefixes.ts';
 import { deletingKey, type TopicRow } from './table.ts';
@@ -126,14 +127,14 @@ function segmentPrefixes(topicId: string): string[] {
 }
 
 /** The fields that chain rows and copy rows have in common. */
-function segmentIn({ value }: MetaEntry): Partial<SegmentRow> {
-  return JSON.parse(Buffer.from(value.subarray(4)).toString()) as Partial<SegmentRow>;
+function segmentIn({ value }: MetaEntry): Partial<SegmentRow> & Pick<SegmentRow, 'id' | 'instance'> {
+  return JSON.parse(Buffer.from(value.subarray(4)).toString());
 }
 
 async function instancesOf({ meta }: ShardEnvironment, topicId: string): Promise<Set<string>> {
   const instances = new Set<string>();
   for (const prefix of segmentPrefixes(topicId))
-    for await (const entry of rowsOf(meta, prefix)) instances.add(segmentIn(entry).instance ?? '');
+    for await (const entry of rowsOf(meta, prefix)) instances.add(segmentIn(entry).instance);
   return instances;
 }
 
@@ -151,46 +152,19 @@ async function deleteSegments(
       const done: string[] = [];
       const left: Puts[number][] = [];
       for (const entry of entries) {
-        const segment = segmentIn(entry);
-        if ((segment.instance ?? '') !== instance) continue;
-        if (await deleteSegment(environment, segment, left)) done.push(entry.key);
+        const { id, instance: name, incarnation, node, state, bytes = 0 } = segmentIn(entry);
+        if (name !== instance) continue;
+        const segment = { id, instance, incarnation, node, bytes: state === 'LOST' ? 0 : bytes };
+        environment.readers.drop(id);
+        const put = delegateDeletion(environment, segment);
+        if (put !== undefined) left.push(put);
+        if (put || (await deleteSegment(environment, { ...segment, loss: 'topic-deleted' }))) done.push(entry.key);
         else isAllDeleted = false;
         progress();
       }
       await remove(environment, done, left);
     }
   return isAllDeleted;
-}
-
-/**
- * @returns whether the segment's row can be removed: the segment is deleted, or a request for another node to delete it
- * was added to `left`
- */
-async function deleteSegment(
-  environment: ShardEnvironment,
-  { id, instance: name, incarnation, node, state, bytes = 0 }: Partial<SegmentRow>,
-  left: Puts[number][],
-): Promise<boolean> {
-  if (id === undefined || name === undefined) return true;
-  environment.readers.drop(id);
-  const elsewhere = delegateDeletion(environment, { instance: name, id, node, bytes: state === 'LOST' ? 0 : bytes });
-  if (elsewhere !== undefined) {
-    left.push(elsewhere);
-    return true;
-  }
-  const instance = environment.engines.get(name);
-  if (instance === undefined) return false; // the instance is not currently configured
-  if (incarnation !== undefined && incarnation !== instance.engine.incarnation) return true;
-  const takesNoManifest = environment.shortage.isStoreFull(name) || isEmptied(environment, name);
-  if (!environment.mayDelete({ instance: name, id }) && !takesNoManifest) return false;
-  try {
-    await instance.engine.delete(id);
-    environment.counters.deletedSegments.value++;
-    return true;
-  } catch (error) {
-    environment.logger.warn({ segment: id, err: error }, 'could not delete a segment of a deleted topic; will retry');
-    return false;
-  }
 }
 
 async function removeShardRows(environment: ShardEnvironment, topicId: string): Promise<void> {

@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { sweepDeleting } from '../../src/shard/upkeep/retention.ts';
+import { Moves } from '../../src/archive/moves/moves.ts';
+import { sweepDeleting } from '../../src/shard/upkeep/deletion.ts';
 import { ArchiveWorld, MINUTE } from '../storage/archive-world.ts';
 import { durableMemoryEngine } from '../storage/durable-memory-engine.ts';
 import { ShelfWorld } from './shelf-world.ts';
@@ -73,7 +74,7 @@ describe('Small segments in a tier', () => {
       await trickle(7);
       await world.fill(7, 1);
       world.clock.shift += HOUR;
-      await (await world.shard()).log.moves.next(() => {});
+      await (await world.shard()).log.part(Moves).next(() => {});
       world.steps.crashAt = { step: world.steps.count + step, applied };
       await Promise.race([world.rounds(), world.steps.crash.promise]);
       hasCrashed = world.steps.crashed;

@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { joinTiers } from '../../src/archive/join-tiers.ts';
+import { Moves } from '../../src/archive/moves/moves.ts';
 import { scheduleOf } from '../../src/archive/moves/tiering.ts';
 import { restoredChain } from '../../src/archive/restored-chain.ts';
 import { NODES, nodeCodec } from '../../src/membership/rows.ts';
@@ -59,7 +60,7 @@ describe('A segment', () => {
     world = await ArchiveWorld.open({ archive: ARCHIVE });
     await world.fill(0, 3);
     world.clock.shift += 10 * HOUR;
-    await (await world.shard()).log.moves.next(() => {});
+    await (await world.shard()).log.part(Moves).next(() => {});
     expect((await world.chain())[0]).toBe('0-3 cold');
   });
 

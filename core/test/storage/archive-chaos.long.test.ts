@@ -21,6 +21,7 @@ import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
 import localFile from '@robustmq/engine-local-file';
 import { expect, it } from 'vitest';
+import { Moves } from '../../src/archive/moves/moves.ts';
 import type { LogShard } from '../../src/shard/shard.ts';
 import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import directory from '../archive/directory-engine.ts';
@@ -140,7 +141,11 @@ class World {
     const { log } = await this.shard();
     await log.opened().catch(() => {});
     await upkeep(log).catch(() => {}); // the real loops only log this error
-    for (let progressed = true; progressed; ) progressed = await log.moves.next(() => {}).catch(() => false);
+    for (let progressed = true; progressed; )
+      progressed = await log
+        .part(Moves)
+        .next(() => {})
+        .catch(() => false);
   }
 
   /** Compares the stored records with the acknowledged ones. */

@@ -9,6 +9,7 @@ import {
   type TopicSettings,
 } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
+import { Moves } from '../../src/archive/moves/moves.ts';
 import type { LogShard } from '../../src/shard/shard.ts';
 import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { durableMemoryEngine } from './durable-memory-engine.ts';
@@ -129,7 +130,11 @@ export class ArchiveWorld {
     await log.opened();
     for (let i = 0; i < count; i++) {
       await upkeep(log).catch(() => {}); // the real loops only log this error
-      for (let progressed = true; progressed; ) progressed = await log.moves.next(() => {}).catch(() => false);
+      for (let progressed = true; progressed; )
+        progressed = await log
+          .part(Moves)
+          .next(() => {})
+          .catch(() => false);
     }
   }
 

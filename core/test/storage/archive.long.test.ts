@@ -1,5 +1,6 @@
 import type { SegmentReader, Shard } from '@robustmq/core';
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { Moves } from '../../src/archive/moves/moves.ts';
 import { ArchiveWorld, MINUTE } from './archive-world.ts';
 import { batch, shardOf } from './harness.ts';
 
@@ -194,7 +195,7 @@ describe('Archiving', () => {
     await world.restart();
     await world.rounds();
     const { log } = await world.shard();
-    expect(log.moves.failure).toMatchObject({ to: 'cold' });
+    expect(log.part(Moves).failure).toMatchObject({ to: 'cold' });
     expect(await world.chain()).toEqual(['0-1 hot']);
     cold.engine.ingest = ingest;
     await world.restart();
@@ -230,7 +231,7 @@ describe('Archiving', () => {
     };
     await world.rounds();
     const { log } = await world.shard();
-    expect(log.moves.failure?.error).toMatchObject({
+    expect(log.part(Moves).failure?.error).toMatchObject({
       code: 'CORRUPT',
       message: expect.stringMatching(expectedMessage),
     });

@@ -2,6 +2,7 @@ import { type EngineDefinition, type SegmentReader, StorageError, systemClock } 
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { afterEach, describe, expect, it } from 'vitest';
+import { Moves } from '../../src/archive/moves/moves.ts';
 import type { LogShard } from '../../src/shard/shard.ts';
 import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { batch, type Node, openInstanceOf, openMemoryInstance, openNode, shardOf } from './harness.ts';
@@ -63,7 +64,10 @@ async function rounds(shard: LogShard): Promise<void> {
   for (let i = 0; i < 10; i++) {
     // the real loops only log these errors
     await upkeep(shard.log).catch(() => {});
-    await shard.log.moves.next(() => {}).catch(() => {});
+    await shard.log
+      .part(Moves)
+      .next(() => {})
+      .catch(() => {});
   }
 }
 

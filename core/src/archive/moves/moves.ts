@@ -6,16 +6,16 @@
 import type { TopicSettings } from '../../adapter.ts';
 import { AbortedIndex, abortedIn } from '../../batch/transactions/aborted.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
-import type { EngineInstance } from '../../engine/instance.ts';
-import { isWeaker } from '../../engine/instance.ts';
 import { Pace } from '../../runtime/async/pace.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { isStorageError, type StorageError } from '../../runtime/errors.ts';
-import { archiveTiers, instancesOf, isArchiveTier } from '../../settings/tiers.ts';
+import { archiveTiers, mayMove } from '../../settings/tiers.ts';
 import { Backoffs } from '../../shard/backoffs.ts';
 import { asStorageError } from '../../shard/failure.ts';
+import type { LogParts } from '../../shard/log-parts.ts';
 import type { LogView } from '../../shard/log-view.ts';
-import { heldFrom } from '../../shard/upkeep/retention.ts';
+import { isPinned, type Pin } from '../../shard/pins.ts';
+import { OPEN_TRANSACTION, pinsOn } from '../../shard/upkeep/pinned.ts';
 import { type RewriteOptions, rewrite } from '../../shard/upkeep/rewrite.ts';
 import { dropExpired } from './drop-expired.ts';
 import { keptUntil, type Move, nextMerge, nextMove, targetInstanceOf } from './tiering.ts';
@@ -56,9 +56,8 @@ export class Moves {
   readonly #backoffs = new Backoffs();
   /** Separate, so that a failed merge never delays archiving. */
   readonly #mergeBackoffs = new Backoffs();
-  #leaving: { readonly to: string; readonly since: number } | undefined;
 
-  constructor(log: LogView) {
+  constructor({ log }: LogParts) {
     this.#log = log;
   }
 
@@ -71,12 +70,12 @@ export class Moves {
     if (rows.length === 0 || !this.#isActive) return [];
     const wall = environment.clock.wall();
     const routes: Route[] = [];
-    if (this.#leaving && !rows.some((row) => this.isLeaving(row))) this.#leaving = undefined;
+    const pins = this.#pins();
     for (const row of rows) {
       const from = row.instance;
       const to = row.state === 'SEALED' ? targetInstanceOf(row, topic.settings, wall) : from;
       if (to === from || routes.some((route) => route.from === from)) continue;
-      if (this.#isAllowed(row, to)) routes.push({ from, to });
+      if (this.#isAllowed(row, to, pins)) routes.push({ from, to });
     }
     for (const { to } of archiveTiers(topic.settings)) if (this.#mergeOn(to).length > 0) routes.push({ from: to, to });
     return routes;
@@ -112,7 +111,8 @@ export class Moves {
 
   #moveOn(route: Route): Move | undefined {
     const { rows, topic, environment } = this.#log;
-    const isAllowed = (row: SegmentRow, target: string) => row.instance === route.from && this.#isAllowed(row, target);
+    const pins = this.#pins();
+    const isAllowed = (row: SegmentRow, to: string) => row.instance === route.from && this.#isAllowed(row, to, pins);
     const move = nextMove(rows, topic.settings, environment.clock.wall(), isAllowed);
     // the oldest segment may have become due for a colder tier, which is another route
     return move?.to === route.to ? move : undefined;
@@ -125,39 +125,23 @@ export class Moves {
   }
 
   get #isActive(): boolean {
-    const log = this.#log;
-    if (log.phase === 'new' || log.phase === 'stopped' || log.unavailable !== undefined) return false;
-    return !log.environment.pause.isRewritingPaused(log);
+    const { phase, unavailable } = this.#log;
+    return phase !== 'new' && phase !== 'stopped' && unavailable === undefined;
   }
 
-  #isAllowed(row: SegmentRow, target: string): boolean {
+  #pins(): Pin[] {
+    return pinsOn(this.#log, 'move', this.isLastRound ? OPEN_TRANSACTION : undefined);
+  }
+
+  #isAllowed(row: SegmentRow, target: string, pins: readonly Pin[]): boolean {
     const { environment, topic } = this.#log;
     const now = environment.clock.monotonic();
     return (
-      (this.isLastRound || this.#log.isDecided(row)) &&
+      !isPinned(pins, row) &&
       !this.#backoffs.has(row.id, now) &&
       !this.#backoffs.has(instanceKey(target), now) &&
-      mayMove(environment.engines, topic.settings, row, target) &&
-      !this.#waitsForSnapshot(row)
+      mayMove(environment.engines, topic.settings, row, target)
     );
-  }
-
-  /** With scheduled snapshots: whether the segment is due to move from an archive to an engine without manifests. */
-  isLeaving(row: SegmentRow): boolean {
-    const { engines, clock, pause } = this.#log.environment;
-    if (pause.savedAt === undefined || row.state !== 'SEALED' || !engines.get(row.instance)?.engine.shelf) return false;
-    const { settings } = this.#log.topic;
-    const target = targetInstanceOf(row, settings, clock.wall());
-    return !engines.get(target)?.engine.shelf && mayMove(engines, settings, row, target);
-  }
-
-  /** Until a snapshot has copied such a segment, the archive has its only backup. */
-  #waitsForSnapshot(row: SegmentRow): boolean {
-    if (!this.isLeaving(row)) return false;
-    const { topic, environment } = this.#log;
-    const to = instancesOf(topic.settings).join();
-    if (this.#leaving?.to !== to) this.#leaving = { to, since: environment.clock.wall() };
-    return (environment.pause.savedAt?.(topic.name) ?? Infinity) <= this.#leaving.since;
   }
 
   #mergeOn(instance: string): readonly SegmentRow[] {
@@ -167,8 +151,9 @@ export class Moves {
     if (tier === undefined || tier.hasMinimumDuration === true || tier.health.status !== 'ok') return [];
     const now = clock.monotonic();
     if (this.#mergeBackoffs.has(instanceKey(instance), now)) return [];
+    const pins = pinsOn(this.#log, 'rewrite');
     const isAllowed = (row: SegmentRow) =>
-      row.base >= logStart && this.#log.isDecided(row) && !this.#mergeBackoffs.has(row.id, now);
+      row.base >= logStart && !isPinned(pins, row) && !this.#mergeBackoffs.has(row.id, now);
     return nextMerge(rows, topic.settings, instance, clock.wall(), isAllowed);
   }
 
@@ -276,7 +261,7 @@ function withoutExpired(log: LogView, rows: readonly SegmentRow[]): Pick<Rewrite
   const { settings } = log.topic;
   const last = rows.at(-1);
   if ((settings.messageTtlMs ?? -1) < 0 || settings.cleanup !== 'delete' || last === undefined) return {};
-  if (last.end > heldFrom(log)) return {};
+  if (isPinned(pinsOn(log, 'compact'), last)) return {};
   // recovery drops an empty open segment and rebuilds the producer state from the previous segment's batches
   const hasNewerData = last.end < log.committed;
   if (!hasNewerData && last.endState === undefined) return {};
@@ -289,21 +274,4 @@ function withoutExpired(log: LogView, rows: readonly SegmentRow[]): Pick<Rewrite
 
 function instanceKey(name: string): string {
   return `instance ${name}`;
-}
-
-/**
- * Whether a segment may move. Data follows its topic to another engine unless it would be less safe there, in which
- * case only new data goes there. Moves to and from the archive are always allowed, since the archive was chosen for
- * this data.
- */
-export function mayMove(
-  engines: ReadonlyMap<string, EngineInstance>,
-  settings: TopicSettings,
-  row: SegmentRow,
-  target: string,
-): boolean {
-  const from = engines.get(row.instance);
-  const to = engines.get(target);
-  if (from === undefined || to === undefined) return false;
-  return row.archived === true || isArchiveTier(settings, target) || !isWeaker(to, from);
 }

@@ -11,7 +11,7 @@ import { sleep } from '../../runtime/async/sleep.ts';
 import type { Clock, Timer } from '../../runtime/world.ts';
 import type { ShardEnvironment } from '../../shard/environment.ts';
 import type { ShardLog } from '../../shard/log.ts';
-import { isRoundMove, type Route, tryMove } from './moves.ts';
+import { isRoundMove, Moves, type Route, tryMove } from './moves.ts';
 
 /** The limits of the moves, and of the merges, that run together. An engine holds their data in memory. */
 const MAX_BYTES: number = 64 * 1024 * 1024;
@@ -80,7 +80,7 @@ export class Rounds {
     const { to, within, tiers = [] } = settings.archive;
     const isMerge = route.from === to && route.to === to;
     if (within === undefined || !(isMerge || isRoundMove(route, settings))) return false;
-    const bytes = log.moves.bytesOf(route);
+    const bytes = log.part(Moves).bytesOf(route);
     if (bytes === undefined) return true;
     const isLarge = bytes >= MAX_SHARED_BYTES;
     const sharing = {
@@ -95,8 +95,9 @@ export class Rounds {
       if (isMerge) await this.#mergeStarts.run(() => sleep(this.#time, GAP_MS));
       if (this.#time.signal.aborted) return;
       // the move may have grown while it waited
-      const isOutgrown = !isLarge && (log.moves.bytesOf(route) ?? 0) > bytes;
-      if (isOutgrown || (await tryMove(log, () => log.moves.next(progress, route, sharing)))) this.plan(log, route);
+      const isOutgrown = !isLarge && (log.part(Moves).bytesOf(route) ?? 0) > bytes;
+      if (isOutgrown || (await tryMove(log, () => log.part(Moves).next(progress, route, sharing))))
+        this.plan(log, route);
     };
     // large moves have their own lane, so that a backlog does not delay the other shards
     const lane = `${route.from} to ${to}${isLarge ? '' : ` within ${within} ms`}`;
@@ -110,12 +111,17 @@ export class Rounds {
     const drained: ShardLog[] = [];
     const drain = async (log: ShardLog): Promise<void> => {
       await log.drain().catch(() => {}); // what it has sealed can still be archived
-      log.moves.isLastRound = true;
+      log.part(Moves).isLastRound = true;
       drained.push(log);
     };
     for (const log of logs) void drain(log);
     while (!this.#time.signal.aborted) {
-      const due = drained.filter((log) => log.moves.routes().some((route) => isRoundMove(route, log.topic.settings)));
+      const due = drained.filter((log) =>
+        log
+          .part(Moves)
+          .routes()
+          .some((route) => isRoundMove(route, log.topic.settings)),
+      );
       if (drained.length === logs.length && due.length === 0) return;
       for (const log of due.sort(byShard)) if (!log.copies.isRunning('round')) this.#planMove(log);
       await sleep(this.#time, FINISH_POLL_MS);

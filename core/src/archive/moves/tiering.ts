@@ -3,9 +3,11 @@
  * or, once they are old enough, in one of its archive tiers.
  */
 
-import { NO_ARCHIVE, type TopicSettings } from '../../adapter.ts';
+import type { TopicSettings } from '../../adapter.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
-import { archiveTiers, isArchiveTier } from '../../settings/tiers.ts';
+import type { EngineInstance } from '../../engine/instance.ts';
+import type { Clock } from '../../runtime/world.ts';
+import { archiveTiers, isArchiveTier, maxCompactionStepMs, mayMove } from '../../settings/tiers.ts';
 import { adjacentRuns, appendedFrom, tierMergeGroup, windowMergeGroup } from '../../shard/upkeep/grouping.ts';
 
 export interface Move {
@@ -23,8 +25,6 @@ const MERGE_WINDOW_FRACTION = 1 / 8;
 /** A segment is about to expire in this last fraction of its retention time, but at most in its last day. */
 const EXPIRING_FRACTION = 1 / 10;
 const MAX_EXPIRING_MS = 86_400_000;
-/** Before compaction, a record is sealed, archived, merged and left to settle. Each takes this part of its lag. */
-const COMPACTION_STEP_FRACTION = 1 / 5;
 
 /** The instance on which a sealed segment should be stored now. */
 export function targetInstanceOf(row: SegmentRow, settings: TopicSettings, wall: number): string {
@@ -32,6 +32,17 @@ export function targetInstanceOf(row: SegmentRow, settings: TopicSettings, wall:
     at <= wall && (to === settings.archive.to || !isExpiring(row, settings, wall));
   // a segment stays in its tier, even if the tier's age has been raised since
   return scheduleOf(row, settings).findLast((move) => move.to === row.instance || isDue(move))?.to ?? settings.engine;
+}
+
+/** Where a segment is due to move now, if anywhere. `isLeaving`: from an archive to an engine without manifests. */
+export function dueMove(
+  { engines, clock }: { readonly engines: ReadonlyMap<string, EngineInstance>; readonly clock: Clock },
+  settings: TopicSettings,
+  row: SegmentRow,
+): { readonly to: string; readonly isLeaving: boolean } | undefined {
+  const to = row.state === 'SEALED' ? targetInstanceOf(row, settings, clock.wall()) : row.instance;
+  if (to === row.instance || !mayMove(engines, settings, row, to)) return undefined;
+  return { to, isLeaving: engines.get(row.instance)?.engine.shelf !== undefined && !engines.get(to)?.engine.shelf };
 }
 
 export interface ScheduledMove {
@@ -52,12 +63,6 @@ export function scheduleOf(row: SegmentRow, settings: TopicSettings): ScheduledM
     const windowMs = index > 0 ? mergeWindowMs(bytes, after) : 1;
     return { to, at: Math.ceil(appendMaxTs / windowMs) * windowMs + after };
   });
-}
-
-/** The longest that one step on the way to compaction in the archive may take. */
-export function maxCompactionStepMs({ cleanup, maxCompactionLagMs }: TopicSettings): number {
-  if (cleanup === 'delete' || maxCompactionLagMs === undefined) return Number.POSITIVE_INFINITY;
-  return Math.ceil(maxCompactionLagMs * COMPACTION_STEP_FRACTION);
 }
 
 /** Segments of this size that end within the same window move together to a colder tier of this age. */
@@ -125,14 +130,6 @@ export function nextMerge(
   const { within } = settings.archive;
   if (index > 0 || within === undefined) return tierMergeGroup(rows, instance, limits, fits);
   return windowMergeGroup(rows, instance, limits, fits, { within, wall });
-}
-
-/** The maximum age of an open segment, capped by the archive delay and the maximum compaction lag. */
-export function maxSegmentAgeMs(settings: TopicSettings): number {
-  const { segment, archive, cleanup, maxCompactionLagMs = segment.ms } = settings;
-  const age = cleanup === 'delete' ? segment.ms : Math.min(segment.ms, maxCompactionLagMs);
-  if (archive.to === NO_ARCHIVE) return age;
-  return Math.min(age, maxCompactionStepMs(settings), Math.max(archive.after, archive.within ?? 0));
 }
 
 /**

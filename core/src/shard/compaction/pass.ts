@@ -3,23 +3,19 @@
  * `compact.ts`.
  */
 
-import { NO_ARCHIVE } from '../../adapter.ts';
-import {
-  bytesOf,
-  type CompactionScope,
-  compactionScopes,
-  isSealed,
-  isTooSoon,
-} from '../../archive/moves/compaction-scopes.ts';
-import { maxSegmentAgeMs } from '../../archive/moves/tiering.ts';
 import { abortedIn } from '../../batch/transactions/aborted.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
+import { isInTier } from '../../chain/replacement.ts';
 import { isWeaker } from '../../engine/instance.ts';
 import { Pace } from '../../runtime/async/pace.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
+import { hasTiers, maxSegmentAgeMs } from '../../settings/tiers.ts';
 import { instanceOf } from '../environment.ts';
+import type { CompactionScope } from '../features.ts';
 import type { ShardLog } from '../log.ts';
-import { adjacentRuns, appendedFrom } from '../upkeep/grouping.ts';
+import { isPinned } from '../pins.ts';
+import { adjacentRuns, appendedFrom, bytesOf, isSealed } from '../upkeep/grouping.ts';
+import { pinsOn } from '../upkeep/pinned.ts';
 import { type RewriteOptions, readRows, rewrite } from '../upkeep/rewrite.ts';
 import { compact } from './compact.ts';
 import { DecidedTransactions } from './decided-transactions.ts';
@@ -30,20 +26,53 @@ const MAX_KEYS = 1_000_000;
 /** Maximum rows changed per commit. */
 const MAX_RELEASED = 100;
 
-/** The segments that are due for a pass, if any. */
-export function dueCompaction(log: ShardLog): CompactionScope | undefined {
-  if (!log.topic.settings.cleanup.startsWith('compact')) return undefined;
-  return compactionScopes(log).find((scope) => isDue(log, scope));
+interface Pass extends CompactionScope {
+  /** The sealed ones of `rows` that no such pass has covered. */
+  readonly dirty: readonly SegmentRow[];
 }
 
-function isDue(log: ShardLog, scope: CompactionScope): boolean {
+/** The segments that are due for a pass, if any. */
+export function dueCompaction(log: ShardLog): Pass | undefined {
+  if (!log.topic.settings.cleanup.startsWith('compact')) return undefined;
+  const passes = log.environment.tiers.compactionScopes(log, compactableSegments(log)).map((scope): Pass => {
+    const cleanTo = scope.isTail ? log.tailCompactedTo : 0;
+    return { ...scope, dirty: scope.rows.filter((row) => isSealed(row) && !row.compacted && row.end > cleanTo) };
+  });
+  return passes.find((pass) => isDue(log, pass));
+}
+
+/**
+ * The segments that may be compacted: from the log start up to, but excluding, the newest segment, whose batches are
+ * needed to rebuild the producer state. LOST rows are included. They hold no data and separate the groups, and a
+ * tombstone may be removed only after everything before it has been rewritten, on both sides of a gap. The result is
+ * empty while a segment awaits recovery. It ends before the first segment with a record that is too recent or pinned.
+ */
+function compactableSegments(log: ShardLog): readonly SegmentRow[] {
+  const lagMs = Math.max(log.topic.settings.minCompactionLagMs, log.origin.minCompactionLagMs ?? 0);
+  const oldEnough = deletionTime(log.environment.clock) - lagMs;
+  const pins = pinsOn(log, 'compact');
+  const firstIneligible = log.rows.findIndex(
+    (row) => (lagMs > 0 && row.appendMaxTs > oldEnough) || isPinned(pins, row),
+  );
+  // recovery drops an open segment that is empty
+  const hasNewerData = log.open !== undefined && log.open.row.base !== log.committed;
+  // in a tier, merges may have joined all of an idle shard's records in its newest segment
+  const canWait =
+    log.open === undefined && !isInTier(log.rows.at(-1)) && log.topic.settings.maxCompactionLagMs === undefined;
+  const isNewestNeeded = canWait || (!hasNewerData && log.rows.at(-1)?.endState === undefined);
+  const end = firstIneligible >= 0 ? firstIneligible : isNewestNeeded ? -1 : undefined;
+  const rows = log.rows.slice(0, end);
+  return rows.every((row) => isSealed(row) || row.state === 'LOST') ? rows : [];
+}
+
+function isDue(log: ShardLog, scope: Pass): boolean {
   if (hasWaitedTooLong(log, scope.dirty)) return true;
-  if (isTooSoon(log, scope)) return false;
+  if (scope.isTooSoon?.(scope.dirty)) return false;
   const rows = scope.rows.filter(isSealed);
   const total = bytesOf(rows);
   const dirty = bytesOf(scope.dirty);
   if (dirty > 0 && dirty >= total * log.topic.settings.minDirtyRatio) return true;
-  if (scope.kind === 'tail') return false;
+  if (scope.isTail) return false;
   return log.topic.internal && total > log.topic.settings.segment.bytes && isMostlyObsolete(log, rows);
 }
 
@@ -81,12 +110,10 @@ function isMostlyObsolete(log: ShardLog, rows: readonly SegmentRow[]): boolean {
  */
 export async function compactPass(
   log: ShardLog,
-  { kind, rows, dirty }: CompactionScope,
+  { rows, dirty, isTail, isInTier: staysInTier }: Pass,
   options: Pick<RewriteOptions, 'to' | 'unreadable'>,
 ): Promise<void> {
   const { environment } = log;
-  // the tail's tombstones and markers may refer to archived records
-  const isTail = kind === 'tail';
   const sealed = rows.filter(isSealed);
   const from = dirty[0]?.base ?? sealed.at(-1)?.end;
   if (from === undefined) return;
@@ -113,16 +140,15 @@ export async function compactPass(
     return own !== undefined && isWeaker(options.to, own) ? own : options.to;
   };
   const runs = adjacentRuns(rows, covered, settings);
-  const groups = kind === 'archive' ? runs : runs.flatMap((run) => splitByDestination(run, destinationOf));
+  const groups = staysInTier ? runs : runs.flatMap((run) => splitByDestination(run, destinationOf));
   const appendMinTs = sealed.reduce((min, row) => Math.min(min, appendedFrom(row)), nowMs);
   const placeOf = (last: SegmentRow): RewriteOptions => {
     // an object that it shared would have to be rewritten after the next pass
-    if (kind === 'archive')
-      return { to: instanceOf(environment, last.instance), isolated: true, keepUntil: () => undefined };
-    // a record is due for the archive when the oldest one that it may have replaced is
+    if (staysInTier) return { to: instanceOf(environment, last.instance), isolated: true, keepUntil: () => undefined };
+    // a record is due for a tier when the oldest one that it may have replaced is
     return {
       to: destinationOf(last),
-      ...(settings.archive.to !== NO_ARCHIVE && { appendMinTs: Math.floor(appendMinTs) }),
+      ...(hasTiers(settings) && { appendMinTs: Math.floor(appendMinTs) }),
     };
   };
   if (!isTail) await releaseLocalCopies(log, keys.to);

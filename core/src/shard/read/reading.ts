@@ -239,7 +239,7 @@ function readSealed(log: LogView, row: SegmentRow, at: number, options: PieceOpt
   return read();
 }
 
-/** Reads from the local copy of an archived segment. Errors are ignored, since the archive has the same data. */
+/** Reads from the local copy of a segment in a tier. Errors are ignored, since the tier has the same data. */
 async function readLocalCopy(log: LogView, at: number, options: PieceOptions): Promise<SegmentRead | undefined> {
   const copy = localCopyAt(log, at);
   if (copy === undefined) return undefined;

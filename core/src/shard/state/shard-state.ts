@@ -1,5 +1,5 @@
 /**
- * All state that is derived from a shard's log. Every segment stores a snapshot of it at its base offset, as `state`:
+ * All state that is derived from a shard's log. Every segment stores it as of its base offset, as `state`:
  *
  *     magic "RF", version u8, then per section: tag u8, length u32, bytes
  */

@@ -1,18 +1,15 @@
 /**
  * Delegated deletions ("drops") of segments that this node cannot delete itself: those on another node's disk, and
- * those in an archive, where only the controller knows which segments the manifests reference. The commit that
+ * those in a store with manifests, where only the controller knows which segments they list. The commit that
  * delegates the deletion also removes the segments' rows, so a shard never waits for another node.
  */
 
-import { headCodec, type SegmentRow } from '../../chain/chain.ts';
+import type { SegmentRow } from '../../chain/chain.ts';
 import { type RowCodec, rowCodec } from '../../meta/row.ts';
-import { pagesOf, rowsOf } from '../../meta/rows-of.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
-import { isStorageError } from '../../runtime/errors.ts';
 import { diskOf, remoteDiskOf, type ShardEnvironment } from '../environment.ts';
-import { deleteWithPrefix, emptyPrefixes, type IsEmpty } from './empty-prefixes.ts';
 
-interface Drop {
+export interface Drop {
   readonly instance: string;
   readonly id: string;
   /** Do not delete before this wall time, because the former owner may still create the segment until then. */
@@ -25,7 +22,7 @@ interface Drop {
 }
 
 /** All segments that a deleted topic may have left on a node's disk. */
-interface DropTopic {
+export interface DropTopic {
   readonly prefix: string;
 }
 
@@ -42,8 +39,7 @@ export const dropCodec: RowCodec<Drop | DropTopic> = rowCodec('X', 1, (json) => 
   };
 });
 
-const CONTROLLER = 'controller';
-const PAGE_SIZE = 100;
+export const CONTROLLER = 'controller';
 /**
  * The minimum delay before the second deletion (see `deleteLater`), even if the grace period for readers is shorter. A
  * paused node may create its segment this much later.
@@ -92,80 +88,4 @@ export function delegateTopicDeletion({ cluster }: Pick<ShardEnvironment, 'clust
       ? []
       : [{ key: `drop/${node}/${prefix}`, value: dropCodec.encode({ prefix }) }],
   );
-}
-
-/** The instances with deletions that were delegated to this node. Those of whole topics count as one more. */
-export async function instancesWithDrops(environment: ShardEnvironment): Promise<Set<string>> {
-  const instances = new Set<string>();
-  for (const prefix of ownPrefixes(environment))
-    for await (const { key, value } of rowsOf(environment.meta, prefix))
-      instances.add(instanceOfDrop(dropCodec.decode(value, key)));
-  return instances;
-}
-
-/** Runs the deletions that were delegated to this node, for one of {@link instancesWithDrops}. */
-export async function sweepDrops(environment: ShardEnvironment, instance: string): Promise<void> {
-  for (const prefix of ownPrefixes(environment)) await sweep(environment, prefix, instance);
-}
-
-function ownPrefixes({ cluster, signal }: ShardEnvironment): string[] {
-  if (cluster === undefined || signal.aborted) return [];
-  return [`drop/${cluster.node}/`, ...(cluster.isController ? [`drop/${CONTROLLER}/`] : [])];
-}
-
-function instanceOfDrop(drop: Drop | DropTopic): string {
-  return 'prefix' in drop ? 'deleted topics' : drop.instance;
-}
-
-async function sweep(environment: ShardEnvironment, prefix: string, instance: string): Promise<void> {
-  const { meta, random, signal } = environment;
-  if (signal.aborted) return;
-  for await (const page of pagesOf(meta, { prefix, limit: PAGE_SIZE })) {
-    const done: string[] = [];
-    const drops = page.entries
-      .map(({ key, value }) => ({ key, drop: dropCodec.decode(value, key) }))
-      .filter(({ drop }) => instanceOfDrop(drop) === instance);
-    const topics = drops.flatMap(({ drop }) => ('prefix' in drop ? drop.prefix : []));
-    const isEmpty = await emptyPrefixes(environment.engines.values(), topics);
-    for (const { key, drop } of drops)
-      if (await ('prefix' in drop ? dropTopic(environment, drop, isEmpty) : dropSegment(environment, drop)))
-        done.push(key);
-    if (done.length > 0) await meta.commit({ id: random.uuid(), deletes: done });
-    if (signal.aborted) return;
-  }
-}
-
-/** @returns whether the segment is gone */
-async function dropSegment(environment: ShardEnvironment, drop: Drop): Promise<boolean> {
-  const { engines, readers, counters, logger } = environment;
-  const instance = engines.get(drop.instance);
-  if (instance === undefined) return false;
-  if (!environment.mayDelete(drop) && !(await isExpiredInFullStore(environment, drop))) return false;
-  if (drop.after !== undefined && deletionTime(environment.clock) < drop.after) return false;
-  try {
-    readers.drop(drop.id);
-    await instance.engine.delete(drop.id);
-    counters.deletedSegments.value++;
-    return true;
-  } catch (error) {
-    if (!isStorageError(error, 'CLOSED'))
-      logger.warn({ segment: drop.id, err: error }, 'a segment could not be deleted yet');
-    return false;
-  }
-}
-
-async function isExpiredInFullStore({ meta, shortage }: ShardEnvironment, drop: Drop): Promise<boolean> {
-  if (drop.head === undefined || drop.end === undefined || !shortage.isStoreFull(drop.instance)) return false;
-  const found = await meta.get(drop.head);
-  // a deleted topic has no head
-  return found === undefined || drop.end <= headCodec.decode(found.value, found.key).logStart;
-}
-
-async function dropTopic(environment: ShardEnvironment, { prefix }: DropTopic, isEmpty: IsEmpty): Promise<boolean> {
-  let isAllDeleted = true;
-  for (const instance of environment.engines.values()) {
-    if (instance.capabilities.placement === 'cluster' || isEmpty(instance.name, prefix)) continue;
-    if (!(await deleteWithPrefix(environment, instance, prefix))) isAllDeleted = false;
-  }
-  return isAllDeleted;
 }

@@ -15,11 +15,12 @@ import { Backoffs } from '../backoffs.ts';
 import { dropTrimmed } from '../compaction/drop-trimmed.ts';
 import type { ShardEnvironment } from '../environment.ts';
 import type { LogView } from '../log-view.ts';
+import { isPinned } from '../pins.ts';
 import { useSegment } from '../read/reading.ts';
 import { ShardState } from '../state/shard-state.ts';
 import { batchesOf } from '../write/recovery.ts';
 import { erasureDelayMs } from '../write/segment-age.ts';
-import { neededForProducerState } from './retention.ts';
+import { pinsOn } from './pinned.ts';
 import { type RewriteOptions, rewrite } from './rewrite.ts';
 
 /** Maximum rows changed per commit. */
@@ -33,7 +34,7 @@ export async function sealTrimmed(log: LogView): Promise<void> {
 /** Rewrites at most one segment for each case. Call it in a `rewrite` job. */
 export async function eraseSome(log: LogView): Promise<void> {
   const [oldest] = log.rows;
-  if (oldest !== undefined && oldest.end <= log.logStart && oldest.bytes > 0 && oldest === neededForProducerState(log))
+  if (oldest && oldest.end <= log.logStart && oldest.bytes > 0 && isPinned(pinsOn(log, 'unlink'), oldest))
     await replace(log, oldest, { mayUseReserve: true });
   if (isTrimDue(log) || hasUndatedTrim(log)) await eraseTrimmed(log);
   if (log.environment.neighbors.size === 0) return;
@@ -110,7 +111,7 @@ function isKept({ environment }: LogView, { kept, deleteAfter = 0 }: SegmentRow)
 
 function mayReplace(log: LogView, row: SegmentRow): boolean {
   const isBackedOff = log.erasureBackoffs?.has(row.id, log.environment.clock.monotonic()) === true;
-  return row.state === 'SEALED' && log.isDecided(row) && !isBackedOff;
+  return row.state === 'SEALED' && !isBackedOff && !isPinned(pinsOn(log, 'rewrite'), row);
 }
 
 /** Replaces a segment with a copy that has no records below the log start. @returns whether it was replaced */

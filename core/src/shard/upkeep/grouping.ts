@@ -7,7 +7,7 @@ import type { SegmentRow } from '../../chain/chain.ts';
 const SMALL_FRACTION = 1 / 4;
 /** The minimum number of adjacent small segments to merge, since every merge rewrites all of them. */
 const MIN_MERGE = 4;
-/** The same in an archive tier, where each merge also costs requests. */
+/** The same in a tier, where each merge also costs requests. */
 const MIN_TIER_MERGE = 8;
 const MAX_GROUP = 64;
 const MAX_WINDOW_MS: number = 365 * 86_400_000;
@@ -36,7 +36,7 @@ export function mergeGroup(
   return [];
 }
 
-/** Like {@link mergeGroup}, for an archive tier. Only the newest run can still grow, so the others are merged whole. */
+/** Like {@link mergeGroup}, for a tier. Only the newest run can still grow, so the others are merged whole. */
 export function tierMergeGroup(
   rows: readonly SegmentRow[],
   instance: string,
@@ -50,7 +50,7 @@ export function tierMergeGroup(
 }
 
 /**
- * Like {@link tierMergeGroup}, for segments that rounds have archived. It merges what a finished window of 8 rounds
+ * Like {@link tierMergeGroup}, for segments that rounds have moved. It merges what a finished window of 8 rounds
  * contains, then of 64, and so on. All shards use the same windows, so the segments that share an object are read and
  * deleted together.
  */
@@ -176,4 +176,12 @@ function maxSpanOf({ retention, cleanup }: Limits): number {
 /** Wall time of the newest append in the segment's oldest source segment. */
 export function appendedFrom({ appendMinTs, appendMaxTs }: SegmentRow): number {
   return appendMinTs ?? appendMaxTs;
+}
+
+export function bytesOf(rows: readonly SegmentRow[]): number {
+  return rows.reduce((sum, row) => sum + row.bytes, 0);
+}
+
+export function isSealed(row: SegmentRow): boolean {
+  return row.state === 'SEALED';
 }

@@ -2,8 +2,10 @@ import type { SegmentRow } from '../../chain/chain.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
 import { isStorageError } from '../../runtime/errors.ts';
 import type { ShardLog } from '../log.ts';
+import { isPinned } from '../pins.ts';
 import { isSpareCopy } from './moved-segments.ts';
-import { dropLocalCopy, dropOldest, heldFrom } from './retention.ts';
+import { pinsOn } from './pinned.ts';
+import { dropLocalCopy, dropOldest } from './retention.ts';
 
 /** Maximum drops per round, so that a health report that never changes cannot cause an endless loop. */
 const MAX_DROPS = 1000;
@@ -12,8 +14,7 @@ const MAX_HELD_SHARE = 0.5;
 
 /**
  * Frees space on an instance that reports pressure by dropping its oldest sealed segments, preferably those without
- * a hold. If it has none, the largest open segment is sealed first. A full instance loses only local copies of archived
- * segments.
+ * a hold. If it has none, the largest open segment is sealed first. A full instance loses only local copies.
  */
 export async function relievePressure(instance: EngineInstance, all: Iterable<ShardLog>): Promise<void> {
   const logs = [...all].filter((log) => log.phase !== 'stopped');
@@ -80,7 +81,7 @@ function oldestSegment(
 }
 
 function isHeld({ log, row }: Candidate): boolean {
-  return row.state === 'SEALED' && row.end > heldFrom(log);
+  return row.state === 'SEALED' && isPinned(pinsOn(log, 'evict'), row);
 }
 
 function heldShare(logs: readonly ShardLog[], instance: string): number {
@@ -89,10 +90,10 @@ function heldShare(logs: readonly ShardLog[], instance: string): number {
     if (log.open?.row.instance === instance) bytes += log.open.stats.bytes;
     const rows = log.rows.filter((row) => row.instance === instance && row.state === 'SEALED');
     if (rows.length === 0) continue;
-    const from = heldFrom(log);
+    const pins = pinsOn(log, 'evict');
     for (const row of rows) {
       bytes += row.bytes;
-      if (row.end > from) heldBytes += row.bytes;
+      if (isPinned(pins, row)) heldBytes += row.bytes;
     }
   }
   return heldBytes / Math.max(1, bytes);

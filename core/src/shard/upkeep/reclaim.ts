@@ -7,12 +7,13 @@ import { CHAINS, type SegmentRow, SegmentStats, segmentCodec } from '../../chain
 import { findNodeWithout, requireFeature } from '../../membership/used-features.ts';
 import type { Meta } from '../../meta/port.ts';
 import { rowsOf } from '../../meta/rows-of.ts';
-import { appliedRetention } from '../../topics/mirrored/settings.ts';
 import type { LogView } from '../log-view.ts';
+import { isPinned, pinnedFrom } from '../pins.ts';
 import { useSegment } from '../read/reading.ts';
 import { batchesOf } from '../write/recovery.ts';
 import { replace, stateAt } from './erasure.ts';
-import { heldFrom, trimTo } from './retention.ts';
+import { pinsOn } from './pinned.ts';
+import { trimTo } from './retention.ts';
 
 /** The records that stay are copied into the engine's reserve, which consumer state needs too. */
 const MAX_KEPT_BYTES = 8 * 1024 * 1024;
@@ -65,7 +66,7 @@ async function discardTrimmed(log: LogView, row: SegmentRow): Promise<void> {
   const offset = Math.min(log.logStart, row.end);
   // the engine may keep some trimmed bytes, so erasure.ts must still rewrite the segment in its time
   const erasedTo = offset - 1;
-  if (row.erasedTo === erasedTo || !log.isDecided(row)) return;
+  if (row.erasedTo === erasedTo || isPinned(pinsOn(log, 'rewrite'), row)) return;
   await requireFeature(log.environment, 'trims-in-place');
   const state = await stateAt(log, row, offset);
   const { appendMaxTs: _, ...stats } = (await statsFrom(log, row, offset)).fields();
@@ -114,9 +115,8 @@ function untrimmedBytes({ logStart }: LogView, { base, end, bytes, erasedTo = ba
 
 /** How many of the segment's bytes `retention.bytes` covers. */
 function retainedBytes(log: LogView, { end, bytes }: Extent): number {
-  const retention = appliedRetention(log.topic);
-  const isKept = log.environment.pause.isRetentionPaused || heldFrom(log) < end;
-  if (isKept || retention.bytes < 0) return bytes;
+  const retention = log.origin.retention(log.topic);
+  if (retention.bytes < 0 || pinnedFrom(pinsOn(log, 'expire')) < end) return bytes;
   const openBytes = log.open !== undefined && log.open.row.base >= end ? log.open.stats.bytes : 0;
   return retention.bytes - log.rows.reduce((sum, row) => sum + (row.base >= end ? row.bytes : 0), openBytes);
 }

@@ -9,9 +9,11 @@ import { isStorageError, type StorageError } from '../../runtime/errors.ts';
 import { Backoffs } from '../backoffs.ts';
 import { isDamage } from '../failure.ts';
 import type { LogView } from '../log-view.ts';
+import { isPinned } from '../pins.ts';
 import { untilDamage } from '../read/readable.ts';
 import { useSegment } from '../read/reading.ts';
 import { isNeighbor } from './erasure.ts';
+import { OPEN_TRANSACTION, pinsOn } from './pinned.ts';
 import { bypassCaches, copiesOf, salvage, sourceOf, withRemains } from './salvage.ts';
 
 /** How often damage is checked again, since an operator may have put the data back. */
@@ -61,7 +63,7 @@ export class Repairs {
     this.#damage = undefined;
   }
 
-  /** The archived segment that must be read back before this local copy is dropped. Erasure does not wait for that. */
+  /** The segment in a tier that must be read back before this local copy is dropped. Erasure does not wait for that. */
   unverifiedOf(copy: SegmentRow): SegmentRow | undefined {
     const { rows, logStart, environment, topic } = this.#log;
     if (copy.kept !== true || (copy.erasedTo ?? copy.base) < logStart || isNeighbor(environment, copy))
@@ -158,8 +160,8 @@ export class Repairs {
 
   async #repair(row: SegmentRow, { error }: Damage): Promise<void> {
     const log = this.#log;
-    const { clock, pause, logger } = log.environment;
-    if (copiesOf(log, row).length === 0 || pause.isRewritingPaused(log)) return;
+    const { clock, logger } = log.environment;
+    if (copiesOf(log, row).length === 0 || isPinned(pinsOn(log, 'rewrite', OPEN_TRANSACTION), row)) return;
     this.#backoffs ??= new Backoffs();
     if (this.#backoffs.has(row.id, clock.monotonic())) return;
     this.#backoffs.add(row.id, clock.monotonic(), error);

@@ -7,7 +7,8 @@
 
 import { forEachBatch } from '../../batch/check.ts';
 import { type AbortedTransaction, abortedIn, type BegunTransaction } from '../../batch/transactions/aborted.ts';
-import { copyPrefix, epochStarts, type SegmentRow, SegmentStats } from '../../chain/chain.ts';
+import { copyPrefix, type SegmentRow, SegmentStats } from '../../chain/chain.ts';
+import { isInTier, replacement } from '../../chain/replacement.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
 import type { IngestOptions, SegmentReader } from '../../engine.ts';
 import { type RowCodec, rowCodec } from '../../meta/row.ts';
@@ -18,10 +19,12 @@ import { configOn } from '../../settings/tiers.ts';
 import { ownDisk } from '../environment.ts';
 import { isDamage } from '../failure.ts';
 import type { LogView } from '../log-view.ts';
+import { isPinned } from '../pins.ts';
 import { useSegment } from '../read/reading.ts';
 import { delegateDeletion } from './drops.ts';
 import { appendedFrom } from './grouping.ts';
 import { markMoved } from './moved-segments.ts';
+import { OPEN_TRANSACTION, pinsOn } from './pinned.ts';
 
 const READ_BYTES: number = 1024 * 1024;
 
@@ -58,10 +61,7 @@ export interface RewriteOptions {
   readonly compacted?: boolean;
   /** Dates the result earlier than its sources. */
   readonly appendMinTs?: number;
-  /**
-   * Set when archiving. The result is marked as archived, and each source segment for which this returns a time is kept
-   * until then as a local copy for readers.
-   */
+  /** Set for a move into a tier. A source for which it returns a time is kept until then, as a local copy. */
   readonly keepUntil?: (row: SegmentRow) => number | undefined;
   /** Called with the number of bytes written so far. */
   readonly progress?: (bytes: number) => void;
@@ -103,13 +103,15 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
       aborted: rows.flatMap((row) => row.aborted ?? []).filter(options.hasMarker ?? (() => true)),
       uncommitted: stillUncommitted(log, last),
       compacted: options.compacted ?? false,
-      archived: options.keepUntil !== undefined,
+      isForTier: options.keepUntil !== undefined,
       appendMinTs: options.appendMinTs ?? Math.min(...rows.map(appendedFrom)),
       erasedTo: options.start?.offset ?? first.erasedTo,
     });
-    if (environment.pause.isRewritingPaused(log)) await environment.pause.briefPauseEnded(environment.signal);
+    // a pin may have begun during the copy. The caller has decided about open transactions.
+    const hasPin = (): boolean => rows.some((one) => isPinned(pinsOn(log, 'rewrite', OPEN_TRANSACTION), one));
+    if (hasPin()) await environment.pause.briefPauseEnded(environment.signal);
     const isSwapped = await log.change(() => {
-      if (environment.pause.isRewritingPaused(log)) return undefined;
+      if (hasPin()) return undefined;
       const at = log.rows.indexOf(first);
       // retention or a trim removed one of the source segments meanwhile, so the copy is obsolete
       if (rows.some((candidate, index) => log.rows[at + index] !== candidate)) return undefined;
@@ -192,7 +194,7 @@ async function ingestCopy(
 /** The row's uncommitted transactions, without those committed since the segment was sealed. */
 function stillUncommitted(log: LogView, row: SegmentRow): readonly BegunTransaction[] {
   const { uncommitted = [], end } = row;
-  if (uncommitted.length === 0 || !log.isDecided(row)) return uncommitted;
+  if (uncommitted.length === 0 || end > log.lastStable) return uncommitted;
   // without its marker, a restore could not tell whether the other shards have their part of a transaction
   if (log.open?.stats.linked || log.rows.some(({ base, linked }) => linked && base >= end)) return uncommitted;
   const aborted = abortedIn(log.rows, log.open?.stats.aborted ?? [], { from: end - 1, to: end });
@@ -286,7 +288,7 @@ async function readSegment<T>(
     return await useSegment(log, row, read);
   } catch (error) {
     unreadable?.(row);
-    if (row.archived && isDamage(error) && log.rows.includes(row)) log.repairs.damaged(row, row.base, error);
+    if (isInTier(row) && isDamage(error) && log.rows.includes(row)) log.repairs.damaged(row, row.base, error);
     throw error;
   }
 }
@@ -301,51 +303,4 @@ async function* withStats(
     progress?.(stats.bytes);
     yield chunk;
   }
-}
-
-function replacement(
-  rows: readonly SegmentRow[],
-  made: {
-    seq: number;
-    id: string;
-    to: EngineInstance;
-    disk: { readonly node?: number };
-    stats: SegmentStats;
-    aborted: readonly AbortedTransaction[];
-    uncommitted: readonly BegunTransaction[];
-    compacted: boolean;
-    archived: boolean;
-    appendMinTs: number;
-    erasedTo: number | undefined;
-  },
-): SegmentRow {
-  const first = rows[0] as SegmentRow; // the caller has checked that `rows` is not empty
-  const last = rows.at(-1) as SegmentRow;
-  const epochs = epochStarts(rows);
-  const { aborted, uncommitted } = made;
-  return {
-    seq: made.seq,
-    id: made.id,
-    instance: made.to.name,
-    incarnation: made.to.engine.incarnation,
-    ...made.disk,
-    state: 'SEALED',
-    base: first.base,
-    end: last.end,
-    epoch: last.epoch,
-    ...(epochs.length > 1 ? { epochs } : {}),
-    ...made.stats.fields(),
-    appendMaxTs: Math.max(...rows.map((row) => row.appendMaxTs)),
-    appendMinTs: made.appendMinTs,
-    ...(first.firstAppendTs !== undefined && !made.archived && { firstAppendTs: first.firstAppendTs }),
-    ...(first.openedAt !== undefined && !made.archived && { openedAt: first.openedAt }),
-    ...(aborted.length > 0 ? { aborted } : {}),
-    ...(uncommitted.length > 0 ? { uncommitted } : {}),
-    ...(made.erasedTo === undefined ? {} : { erasedTo: made.erasedTo }),
-    ...(last.openFrom === undefined ? {} : { openFrom: last.openFrom }),
-    ...(last.reset && { reset: last.reset }),
-    ...(last.endState === undefined ? {} : { endState: last.endState }),
-    ...(made.compacted || rows.every((row) => row.compacted) ? { compacted: true } : {}),
-    ...(made.archived || rows.every((row) => row.archived && row.instance === made.to.name) ? { archived: true } : {}),
-  };
 }

@@ -5,6 +5,7 @@
 
 import { abortedIn, type BegunTransaction } from '../../batch/transactions/aborted.ts';
 import { epochStarts, type SegmentRow } from '../../chain/chain.ts';
+import { onInstance } from '../../chain/replacement.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { StorageError } from '../../runtime/errors.ts';
@@ -133,7 +134,7 @@ function storePart(
   swap: (stored: StoredPart) => Promise<boolean>,
 ): Promise<boolean> {
   const { environment, recorder } = log;
-  const { node: _, archived, ...slice } = sliceOf(row, range);
+  const { node: _, ...slice } = onInstance(sliceOf(row, range), to.name);
   const { seq, id, head } = recorder.takeSeq();
   const content = async () => ({
     ...range,
@@ -148,10 +149,8 @@ function storePart(
       ...slice,
       ...stats.fields(),
       ...ownDisk(environment, to),
-      ...(archived && to.name === row.instance && { archived }),
       seq,
       id,
-      instance: to.name,
       incarnation: to.engine.incarnation,
       appendMaxTs: row.appendMaxTs,
       appendMinTs: row.appendMinTs ?? row.appendMaxTs,
@@ -179,7 +178,7 @@ function sliceOf(row: SegmentRow, { base, end }: Range): SegmentRow {
   };
 }
 
-/** The state is empty if no snapshot at this offset is left, as after any gap. */
+/** The state is empty if no stored state at this offset is left, as after any gap. */
 async function stateAt(log: LogView, row: SegmentRow, offset: number): Promise<Uint8Array> {
   for (const one of configuredCopies(log, row).filter(({ base }) => base === offset)) {
     const state = await unlessDamaged(useSegment(log, one, (reader) => reader.state()));
@@ -198,7 +197,7 @@ async function* wholeRange(sources: readonly Source[], range: Range, where: stri
   if (at !== range.end) throw new StorageError('CORRUPT', `offset ${at} became unreadable during a repair`, { where });
 }
 
-/** The segment before a gap lists the transactions to hide in an archive, which has no rows for gaps. */
+/** The segment before a gap lists the transactions to hide in a manifest, which has no rows for gaps. */
 function withGaps(log: LogView, row: SegmentRow, parts: readonly SegmentRow[]): SegmentRow[] {
   const rows: SegmentRow[] = [];
   for (const [index, before] of [log.rows.find(({ end }) => end === row.base), ...parts].entries()) {
@@ -216,7 +215,7 @@ function withGaps(log: LogView, row: SegmentRow, parts: readonly SegmentRow[]): 
 /** The transactions that are open at the offset, without those known to be committed. */
 function uncommittedAt(log: LogView, row: SegmentRow, offset: number): BegunTransaction[] {
   const aborted = abortedIn(log.rows, log.open?.stats.aborted ?? [], { from: offset, to: offset });
-  const undecided = row.uncommitted?.filter(({ first }) => first < offset && !log.isDecided(row)) ?? [];
+  const undecided = row.uncommitted?.filter(({ first }) => first < offset && row.end > log.lastStable) ?? [];
   const byFirst = new Map([...aborted, ...undecided].map(({ producerId, first }) => [first, { producerId, first }]));
   return [...byFirst.values()].sort((a, b) => a.first - b.first);
 }

@@ -5,11 +5,13 @@ import { Backoffs } from '../backoffs.ts';
 import { compactPass, dueCompaction } from '../compaction/pass.ts';
 import { diskOf, remoteDiskOf } from '../environment.ts';
 import type { ShardLog } from '../log.ts';
+import { isPinned } from '../pins.ts';
+import { sweepDeleting } from './deletion.ts';
 import { eraseSome, sealTrimmed } from './erasure.ts';
 import { mergeGroup } from './grouping.ts';
-import { releaseMovedSegments } from './moved-segments.ts';
+import { pinsOn } from './pinned.ts';
 import { reclaimOldest, sealReclaimable } from './reclaim.ts';
-import { applyRetention, sweepDeleting } from './retention.ts';
+import { applyRetention } from './retention.ts';
 import { type RewriteOptions, rewrite, sweepCopies } from './rewrite.ts';
 
 export async function upkeep(log: ShardLog): Promise<void> {
@@ -18,16 +20,15 @@ export async function upkeep(log: ShardLog): Promise<void> {
   // retry a handover that was requested earlier, when the node was down or an error occurred
   const next = nodeWithLocalSegments(log) ?? log.environment.cluster?.targetOf(log.topic.id, log.index);
   if (next !== undefined) return log.handOver(next);
-  const { pause } = log.environment;
   await sealReclaimable(log);
-  if (!pause.isRetentionPaused) await applyRetention(log);
+  await applyRetention(log);
   if (log.deleting.length > 0) {
-    await releaseMovedSegments(log);
+    await log.environment.tiers.releaseMoved(log);
     await sweepDeleting(log);
   }
   await sealTrimmed(log);
   // the shard never had a sealed segment: there is nothing to rewrite, and no unfinished copy to look up in Meta
-  if (log.open?.row.base === 0 || pause.isRewritingPaused(log)) return;
+  if (log.open?.row.base === 0) return;
   await log.copies.run('rewrite', async () => {
     await log.copies.sweepOnce(() => sweepCopies(log));
     await reclaimOldest(log);
@@ -77,7 +78,8 @@ async function rewriteNext(
   if (scope !== undefined && log.rows.every(isNotBackedOff)) {
     await compactPass(log, scope, options);
   } else {
-    const mayMerge = (row: SegmentRow) => isNotBackedOff(row) && log.isDecided(row);
+    const pins = pinsOn(log, 'rewrite');
+    const mayMerge = (row: SegmentRow) => isNotBackedOff(row) && !isPinned(pins, row);
     const small = mergeGroup(log.rows, settings.engine, settings, mayMerge);
     if (small.length > 0) await rewrite(log, small, options);
   }

@@ -8,9 +8,9 @@ import { StorageError } from '../../runtime/errors.ts';
 import type { LogView } from '../log-view.ts';
 import type { OpenSegment } from './open-segment.ts';
 
-/** A mirror's row is left as it is, because a mirror fetches the same records again. */
-export function withAcknowledged({ topic, committed }: LogView, row: SegmentRow): SegmentRow {
-  return topic.mirror === undefined ? { ...row, acknowledged: committed } : row;
+/** A copy's row is left as it is, because the same records are fetched again. */
+export function withAcknowledged({ origin, committed }: LogView, row: SegmentRow): SegmentRow {
+  return origin.isCopy ? row : { ...row, acknowledged: committed };
 }
 
 /** Call it only before the segment is sealed or recovered. Never rejects: only a stopped shard cannot commit. */

@@ -24,7 +24,7 @@ export interface AppendExtras {
   readonly end?: TransactionEnd | undefined;
   /** The number of the transaction that the batch belongs to. */
   readonly transaction?: number | undefined;
-  /** Set for a mirror's batches: for each, the time that stands for its append. */
+  /** Set for copied batches: for each, the time that stands for its append. */
   readonly dates?: readonly number[];
   readonly link?: AppendLink | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -104,7 +104,7 @@ export class AppendEntry implements Sequenced {
     return new AppendEntry(batches, listener, Number.POSITIVE_INFINITY, since, { dates });
   }
 
-  /** A mirror's batches keep their offsets, and their producers are not checked. */
+  /** Copied batches keep their offsets, and their producers are not checked. */
   get isCopy(): boolean {
     return this.extras?.dates !== undefined;
   }

@@ -130,11 +130,11 @@ export class Dispatcher implements Dispatchable {
     this.queue.timeOut(clock.monotonic() - tuning.recoverTimeoutMs, cause);
   }
 
-  /** Answers the callers of appends that wait for the engine or its recovery. No client waits for a mirror's. */
+  /** Answers the callers of appends that wait for the engine or its recovery. */
   timeOutAccepted(): void {
     const { environment, topic } = this.#host;
     const { open } = this.#state;
-    if (topic.mirror) return;
+    if (environment.originOf(topic).isCopy) return;
     const isUpload = open !== undefined && isStore(open.instance);
     const since = environment.clock.monotonic() - (isUpload ? ACCEPTED_UPLOAD_TIMEOUT_MS : ACCEPTED_APPEND_TIMEOUT_MS);
     const inFlight = this.#sent.toArray().flatMap(({ sentAt, entries }) => (sentAt <= since ? entries : []));

@@ -4,23 +4,21 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { NO_ARCHIVE } from '../../adapter.ts';
-import { type LabeledShard, segmentLabel } from '../../archive/segment-label.ts';
 import { type SegmentRow, SegmentStats } from '../../chain/chain.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
 import type { SegmentWriter } from '../../engine.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { reserveFor } from '../../settings/internal.ts';
+import type { ChainView } from '../chain-view.ts';
 import type { ShardEnvironment } from '../environment.ts';
 import { asStorageError } from '../failure.ts';
 import type { ShardState } from '../state/shard-state.ts';
 import type { ChainRecorder } from './chain-recorder.ts';
 import { OpenSegment } from './open-segment.ts';
 
-export interface NextSegmentHost extends LabeledShard {
+export interface NextSegmentHost extends Pick<ChainView, 'topic' | 'index' | 'where' | 'committed' | 'rows'> {
   readonly environment: ShardEnvironment;
   readonly recorder: ChainRecorder;
-  readonly where: string;
   readonly epoch: number;
   lostOwnership(error: unknown): void;
 }
@@ -46,8 +44,7 @@ export async function openNextSegment(
     state: 'OPEN',
     base: host.committed,
     epoch: host.epoch,
-    ...(topic.settings.archive.within !== undefined && { firstAppendTs: Math.floor(environment.clock.wall()) }),
-    ...(topic.settings.archive.to !== NO_ARCHIVE && { openedAt: Math.floor(deletionTime(environment.clock)) }),
+    ...environment.tiers.openingMarks(topic),
   };
   const isShared = environment.cluster !== undefined && instance.capabilities.placement === 'cluster';
   // another owner may have looked for the segment before it existed, and would then never find what is appended to it
@@ -91,7 +88,7 @@ async function create(
   const { environment, recorder, topic, epoch, committed, where } = host;
   try {
     return await instance.engine.create(row.id, {
-      ...(instance.engine.shelf?.listed && { label: await segmentLabel(host, instance.name) }),
+      ...(instance.engine.shelf?.listed && { label: await environment.tiers.label(host, instance.name) }),
       base: committed,
       epoch,
       config: topic.settings.engineSettings,

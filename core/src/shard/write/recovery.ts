@@ -43,7 +43,7 @@ export type EndStates = ReadonlyMap<string, ShardState>;
 interface RecoveryOptions {
   readonly epoch: number;
   readonly acceptLoss: boolean;
-  /** The log mirrors Kafka, so a replayed segment is as old as its newest record. */
+  /** A replayed segment is as old as its newest record. */
   readonly isDatedByRecords?: boolean;
   /** Allocates a sequence number and id for a new row. */
   takeSeq(): Pick<SegmentRow, 'seq' | 'id'>;
@@ -340,7 +340,7 @@ export async function stateAtEnd(
     }
   };
   const copy = rows.find(({ kept, end }) => kept === true && end === newest.end);
-  // as in a read, the archive stands in for a local copy that fails
+  // as in a read, the tier stands in for a local copy that fails
   const copied = copy && (await stateAfter(copy).catch(() => undefined));
   if (copied !== undefined || !acceptLoss) return copied ?? (await stateAfter(newest));
   if (isUnconfigured(environment, newest.instance)) return stateAfterGap(newest);

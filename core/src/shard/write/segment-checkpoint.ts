@@ -22,12 +22,12 @@ export interface CheckpointState {
 /** @returns `undefined` if the checkpoint is larger than an engine accepts */
 export function encodeSegmentCheckpoint(
   id: string,
-  snapshot: CheckpointState,
+  checkpoint: CheckpointState,
   now: number,
 ): SegmentCheckpoint | undefined {
-  const { at, stats } = snapshot;
+  const { at, stats } = checkpoint;
   const facts = Buffer.from(JSON.stringify({ id, at, batches: stats.batches, ...stats.fields() }));
-  const encoded = snapshot.state.encode(now);
+  const encoded = checkpoint.state.encode(now);
   const state = Buffer.allocUnsafe(HEAD_BYTES + facts.length + encoded.length);
   if (state.length > MAX_STATE_BYTES) return undefined;
   state.set([0x52, 0x43, VERSION]);

@@ -62,10 +62,11 @@ export async function takeOver(
 
 async function recover(parts: Parts, rows: readonly SegmentRow[], options: TakeOverOptions): Promise<TakenOver> {
   const { environment, store, recorder } = parts;
+  const { isDatedByRecords, afterLoss } = environment.originOf(parts.topic);
   environment.counters.recoveries.value++;
   const recovered = await recoverChain(environment, rows, store.head, {
     ...options,
-    isDatedByRecords: parts.topic.mirror?.details?.kind === 'kafka',
+    isDatedByRecords: isDatedByRecords?.(parts.topic) === true,
     takeSeq: () => recorder.takeSeq(),
   });
   const lost = leadingLostSegments(recovered.rows, options.logStart);
@@ -78,8 +79,7 @@ async function recover(parts: Parts, rows: readonly SegmentRow[], options: TakeO
   }
   const isTailLost = (row: SegmentRow): boolean =>
     row.state === 'LOST' && !rows.some(({ id, state }) => id === row.id && state === 'SEALED');
-  if (parts.topic.mirror !== undefined && recovered.changed.some(isTailLost))
-    await store.commit({ head: { mirror: { ...store.head.mirror, isLost: true } } });
+  if (afterLoss && recovered.changed.some(isTailLost)) await store.commit({ head: afterLoss(store.head) });
   const puts = recovered.changed.filter((row) => kept.includes(row));
   const deletes = [...recovered.dropped, ...lost];
   const next = options.next === undefined ? undefined : recorder.newRow(options.next, options.epoch);

@@ -5,6 +5,7 @@
  *
  * The commit to Meta fails if another node has taken the schedule over, so only one node ever prunes.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import type { BlobStore } from '../../engine.ts';
 import { sleep } from '../../runtime/async/sleep.ts';
@@ -13,7 +14,7 @@ import { errorMessage } from '../../runtime/error-message.ts';
 import { isStorageError, messageWithHint, RobustError } from '../../runtime/errors.ts';
 import { servicesOf } from '../../runtime/shared-services.ts';
 import type { Logger } from '../../runtime/world.ts';
-import { SnapshotPause } from '../../storage/snapshot-pause.ts';
+import { Pins } from '../../shard/pins.ts';
 import { allSnapshotsIn, foldersIn, isUnreadable } from '../catalog.ts';
 import { snapshotDisturbedError } from '../cut.ts';
 import { isDamage } from '../damage-marks.ts';
@@ -23,6 +24,7 @@ import { readOrigin } from '../origin-row.ts';
 import { pruneSnapshots } from '../prune.ts';
 import { readTableRows, usesTableDirectory } from '../table-rows.ts';
 import { clusterFields, type TakeOptions } from '../take.ts';
+import { leavingPin } from './leaving-pin.ts';
 import { DAILY_LEVEL } from './merge.ts';
 import { Neighbors } from './neighbors.ts';
 import { readPin } from './pins.ts';
@@ -62,8 +64,11 @@ export class SnapshotSchedule {
     this.#options = options;
     this.#neighbors = new Neighbors(options);
     this.#startedEmpty = [...options.storage.topics()].every(({ internal }) => internal);
-    const pause = servicesOf(options.storage).get(SnapshotPause);
-    if (pause !== undefined && !options.copiesArchives) pause.savedAt = (topic) => this.#savedAt(topic);
+    const pins = options.copiesArchives ? undefined : servicesOf(options.storage).get(Pins);
+    pins?.inShards.set(
+      'scheduled snapshot',
+      leavingPin((topic) => this.#savedAt(topic)),
+    );
   }
 
   /** As of a few seconds ago, on every node. */

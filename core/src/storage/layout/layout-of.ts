@@ -1,7 +1,9 @@
-import { type SegmentRow, segmentInfoOf } from '../../chain/chain.ts';
+import { Moves } from '../../archive/moves/moves.ts';
+import type { SegmentRow } from '../../chain/chain.ts';
 import type { Pace } from '../../runtime/async/pace.ts';
 import { errorToJson } from '../../runtime/errors.ts';
 import type { ShardLog } from '../../shard/log.ts';
+import { describeSegments } from '../../shard/upkeep/waits.ts';
 import { addToAges } from './ages.ts';
 import { nextStepsOf } from './next-step.ts';
 import {
@@ -20,17 +22,15 @@ const MAX_BLOCKS = 60;
 export async function layoutOf(logs: readonly ShardLog[], query: LayoutQuery, pace: Pace): Promise<LayoutReport> {
   const report: LayoutReport = { instances: [], shards: [], lostOffsets: 0, unavailableShards: 0 };
   for (const log of logs) {
-    const { index, isOpen, moves } = log;
+    const { index, isOpen } = log;
     const isListed = index >= query.shards.start && index < query.shards.end;
     if (isOpen) await pace.run(addShard(report, log, query.now));
     else report.unavailableShards++;
     if (isListed && isOpen) report.shards.push(await pace.run(listShard(log, query.segments)));
     else if (isListed)
       report.shards.push({ index, error: log.error?.message ?? 'The shard is not open', blocks: [], segmentCount: 0 });
-    if (moves.failure !== undefined) {
-      const { to, error } = moves.failure;
-      report.failure = { to, ...errorToJson(error) };
-    }
+    const { failure } = log.part(Moves);
+    if (failure !== undefined) report.failure = { to: failure.to, ...errorToJson(failure.error) };
     await pace.turn();
   }
   return report;
@@ -92,7 +92,7 @@ function* listShard(log: ShardLog, page: LayoutQuery['segments']): Generator<und
     if (joins && last !== undefined) last.bytes += bytes;
     else blocks.push({ instance, bytes });
   }
-  const listed = segments && { segments: segments.map(segmentInfoOf) };
+  const listed = segments && { segments: segments.map(describeSegments(log)) };
   return { index, start, end, error, blocks, segmentCount: all.length, ...listed };
 }
 

@@ -1,13 +1,12 @@
 /** Predicts what happens next to a shard's segments, with the functions that tiering and retention use. */
 
-import { mayMove } from '../../archive/moves/moves.ts';
-import { scheduleOf, targetInstanceOf } from '../../archive/moves/tiering.ts';
+import { dueMove, scheduleOf, targetInstanceOf } from '../../archive/moves/tiering.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
-import { retentionDates } from '../../mirror/ages.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import type { LogView } from '../../shard/log-view.ts';
-import { expiredRows, heldFrom } from '../../shard/upkeep/retention.ts';
-import { appliedRetention } from '../../topics/mirrored/settings.ts';
+import { isPinned } from '../../shard/pins.ts';
+import { pinsOn } from '../../shard/upkeep/pinned.ts';
+import { expiredRows } from '../../shard/upkeep/retention.ts';
 import type { NextStep } from './report.ts';
 
 type Step = Omit<NextStep, 'segments' | 'bytes'>;
@@ -15,23 +14,22 @@ type Step = Omit<NextStep, 'segments' | 'bytes'>;
 /** Call the result with the shard's segments in order. It returns undefined for one that stays where it is. */
 export function nextStepsOf(log: LogView, now: number): (row: SegmentRow) => Step | undefined {
   const { settings } = log.topic;
-  const { engines, clock } = log.environment;
+  const { clock } = log.environment;
   const expiredEnd = expiredRows(log, deletionTime(clock)).at(-1)?.end ?? -1;
-  const held = heldFrom(log);
-  const expires = appliedRetention(log.topic).ms >= 0;
-  const dateOf = retentionDates(log);
+  const pins = pinsOn(log, 'expire');
+  const expires = log.origin.retention(log.topic).ms >= 0;
+  const dateOf = log.origin.dates(log);
   let newestAt = 0;
   return (row) => {
     // retention never deletes a segment before its predecessors
     newestAt = Math.max(newestAt, dateOf(row));
     const expiresAt = expires ? newestAt + settings.retention.ms : Number.POSITIVE_INFINITY;
-    const isHeld = row.end > held;
+    const isHeld = isPinned(pins, row);
     if (row.end <= expiredEnd) return { kind: 'waiting-delete' };
     const schedule = scheduleOf(row, settings);
     const colder = schedule.slice(schedule.findIndex(({ to }) => to === row.instance) + 1);
-    const target = targetInstanceOf(row, settings, now);
-    if (target !== row.instance && row.state === 'SEALED' && mayMove(engines, settings, row, target))
-      return { kind: 'waiting-move', to: target, at: colder.find(({ at }) => at <= now)?.at };
+    const due = dueMove(log.environment, settings, row);
+    if (due !== undefined) return { kind: 'waiting-move', to: due.to, at: colder.find(({ at }) => at <= now)?.at };
     const move = colder.find(({ to, at }) => targetInstanceOf(row, settings, Math.max(at, now)) === to);
     if (move !== undefined && (isHeld || move.at < expiresAt)) return { kind: 'move', ...move };
     if (isHeld && expiresAt <= now) return { kind: 'held' };

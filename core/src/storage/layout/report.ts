@@ -48,7 +48,7 @@ export interface InstanceLayout {
 export interface NextStep extends Amount {
   /**
    * `move` and `delete` are in the future, and `waiting-move` and `waiting-delete` are due. `held`: past retention, but
-   * a reader needs them. `uncompacted`: a node of an earlier release archives them only after compaction.
+   * a pin keeps them. `uncompacted`: a node of an earlier release archives them only after compaction.
    */
   readonly kind: 'move' | 'delete' | 'waiting-move' | 'waiting-delete' | 'held' | 'uncompacted';
   readonly to?: string | undefined;

@@ -7,7 +7,7 @@ import type { MirrorRow, SourceSettings, TopicMirror } from './state.ts';
 
 type Retention = TopicSettings['retention'];
 
-const UNLIMITED: Retention = { ms: -1, bytes: -1 };
+export const UNLIMITED: Retention = { ms: -1, bytes: -1 };
 /** Belongs to `deadLetterTopic`: dead letters are written with this user's rights. */
 const DEAD_LETTER_AUTHOR = 'queue.dead-letter-author';
 

@@ -41,12 +41,6 @@ export interface SourceDetails {
   readonly settings: SourceSettings;
 }
 
-/** A source of ours counts retention from `at`, in wall ms, for the offsets from the previous `end` to this one. */
-export interface Arrival {
-  readonly end: number;
-  readonly at: number;
-}
-
 export interface MirrorStop {
   /** Core sets `restored` (from a snapshot) and `lost` (records were lost here). The follower names the others. */
   readonly cause: string;
@@ -115,14 +109,6 @@ export interface Promoted extends MirrorOrigin {
   /** See {@link MirrorRow.details}. */
   readonly datedSince?: number;
   readonly kind?: SourceDetails['kind'];
-}
-
-export interface CopyOptions {
-  /** The offset that was fetched. Offsets from here on that no batch covers do not exist at the source. */
-  readonly from: number;
-  /** Set this if the source has nothing between the last batch and this offset. */
-  readonly end?: number;
-  readonly arrivals?: readonly Arrival[];
 }
 
 /** Where a shard continues to copy. */

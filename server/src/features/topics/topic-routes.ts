@@ -6,7 +6,6 @@ import {
 } from '@robustmq/broker-common/internal';
 import {
   type JsonSchema,
-  type SegmentInfo,
   type Shard,
   type ShardOffsets,
   StorageError,
@@ -14,6 +13,7 @@ import {
   type TopicOverrides,
 } from '@robustmq/core';
 import { topicOverrides } from '@robustmq/core/config';
+import type { DescribedSegment } from '@robustmq/core/internal';
 import { holdOn, readerHoldsOn } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
@@ -76,7 +76,7 @@ export interface ShardJson {
   readonly offsets?: ShardOffsets;
   /** Why there are no offsets. */
   readonly error?: string;
-  readonly segments: readonly SegmentInfo[];
+  readonly segments: readonly DescribedSegment[];
 }
 
 export interface TopicSettingsJson {

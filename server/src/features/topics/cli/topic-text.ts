@@ -38,6 +38,7 @@ export function describe(topic: TopicWithShards): string {
       segment.epoch,
       segment.bytes,
       segment.id,
+      segment.waitsFor?.join('; ') ?? '',
     ]),
   );
   const shards = topic.shards.map(({ index, owner, offsets, unavailable }) => [
@@ -53,7 +54,7 @@ export function describe(topic: TopicWithShards): string {
     ...(topic.heldBy ? [`Retention, compaction and expiry skip the messages that ${topic.heldBy} still needs.\n`] : []),
     table(['SETTING', 'VALUE', 'FROM'], settings),
     table(['SHARD', 'OWNER', 'START', 'END', 'EPOCH', 'STATE'], shards),
-    table(['SHARD', 'BASE', 'END', 'STATE', 'ENGINE', 'EPOCH', 'BYTES', 'SEGMENT'], segments),
+    table(['SHARD', 'BASE', 'END', 'STATE', 'ENGINE', 'EPOCH', 'BYTES', 'SEGMENT', 'WAITING FOR'], segments),
     ...TOPIC_VIEWS.flatMap((view) => view.described(topic)),
   ].join('\n');
 }

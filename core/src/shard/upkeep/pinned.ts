@@ -1,0 +1,105 @@
+/** Answers "may this segment go?": lists the pins that features have registered, and the shard's own. */
+import type { TopicSettings } from '../../adapter.ts';
+import type { SegmentRow } from '../../chain/chain.ts';
+import { deletionTime } from '../../runtime/deletion-clock.ts';
+import type { TopicHold } from '../../settings/hold.ts';
+import { isEmptied, type ShardEnvironment } from '../environment.ts';
+import type { LogView } from '../log-view.ts';
+import type { Action, Pin, PinSource } from '../pins.ts';
+import { ShardState } from '../state/shard-state.ts';
+
+export const OPEN_TRANSACTION = 'an open transaction';
+/** The grace period while space is short. A read that takes longer looks up the chain again. */
+const SHORT_GRACE_MS = 1000;
+
+const OWN_PINS: readonly PinSource<LogView>[] = [
+  {
+    against: ['expire', 'evict', 'compact'],
+    of: (log) => log.environment.holds.on(log.topic).map((hold) => pinOfHold(log, hold)),
+  },
+  {
+    against: ['expire', 'compact', 'rewrite', 'move'],
+    of: ({ lastStable }) => ({ id: OPEN_TRANSACTION, waitsFor: OPEN_TRANSACTION, from: lastStable }),
+  },
+  {
+    against: ['unlink'],
+    of: (log) => ({ waitsFor: 'its producers to write or expire', keeps: (row) => hasProducerState(log, row) }),
+  },
+  {
+    against: ['delete'],
+    of: (log) => [
+      { waitsFor: 'readers', keeps: (row) => isKeptForReaders(log, row) },
+      { waitsFor: 'a check of its copy', keeps: (row) => log.repairs.unverifiedOf(row) !== undefined },
+    ],
+  },
+];
+
+/** The pins against doing this to the shard's segments. For `delete`, {@link storePinsOn} applies as well. */
+export function pinsOn(log: LogView, action: Action, ignoredId?: string): Pin[] {
+  const pins: Pin[] = [];
+  for (const sources of [OWN_PINS, log.environment.pins.inShards.values()])
+    for (const { against, of } of sources) if (against.includes(action)) pins.push(...[of(log) || []].flat());
+  return ignoredId === undefined ? pins : pins.filter(({ id }) => id !== ignoredId);
+}
+
+/** A segment that has left its chain. */
+export interface Unlinked extends Pick<SegmentRow, 'instance' | 'id'> {
+  /** Set unless another segment has its records. `evicted`: it has left a gap, and has no row to wait in. */
+  readonly loss?: 'expired' | 'topic-deleted' | 'evicted' | undefined;
+}
+
+/** What the segment waits for before its engine may delete it. */
+export function storePinsOn(environment: ShardEnvironment, segment: Unlinked): string[] {
+  const { instance, loss } = segment;
+  // such a store takes no manifest, so the pins would never end
+  if (loss !== undefined && environment.shortage.isStoreFull(instance)) return [];
+  if (loss === 'evicted' || (loss === 'topic-deleted' && isEmptied(environment, instance))) return [];
+  return [...environment.pins.inStores.values()].flatMap((pin) => pin(segment) || []);
+}
+
+/** The rows at the front of the chain that this retention no longer covers, pinned or not. */
+export function rowsPastRetention(log: LogView, retention: TopicSettings['retention'], wall: number): SegmentRow[] {
+  let bytes = log.rows.reduce((sum, row) => sum + row.bytes, log.open?.stats.bytes ?? 0);
+  const dateOf = log.origin.dates(log);
+  const excess = log.origin.allowedExcess(log, retention.bytes);
+  const expired: SegmentRow[] = [];
+  for (const row of log.rows) {
+    const isExpired = retention.ms >= 0 && dateOf(row) + retention.ms < wall;
+    // the remaining data must still be at least `retention.bytes`
+    const isOverSize = retention.bytes >= 0 && bytes - row.bytes >= retention.bytes + excess;
+    if (!isExpired && !isOverSize && row.end > log.logStart) break;
+    expired.push(row);
+    bytes -= row.bytes;
+  }
+  return expired;
+}
+
+function pinOfHold(log: LogView, hold: TopicHold): Pin {
+  const { holds, clock } = log.environment;
+  const from =
+    hold.retention === undefined
+      ? holds.from(hold, log.topic, log.index)
+      : (rowsPastRetention(log, hold.retention, deletionTime(clock)).at(-1)?.end ?? 0);
+  return { id: hold.id, waitsFor: hold.name, from: Math.max(from, log.logStart) };
+}
+
+/**
+ * Whether the segment is the only source of the producer state. Without it, a batch that is retried after a restart
+ * would be stored twice. The log start may move past it, and then its records are erased (erasure.ts).
+ */
+function hasProducerState(log: LogView, row: SegmentRow): boolean {
+  if (row !== log.rows.at(-1) || row.state !== 'SEALED' || (log.open?.stats.batches ?? 0) > 0) return false;
+  if (row.endState === undefined) return true;
+  const { producers } = ShardState.decode(Buffer.from(row.endState, 'base64'), row.id);
+  producers.expire(deletionTime(log.environment.clock));
+  return producers.size > 0;
+}
+
+/** For the grace period, or as a local copy until `keepLocal` ends or its records expire. */
+function isKeptForReaders({ environment, logStart }: LogView, row: SegmentRow): boolean {
+  const { clock, shortage, tuning } = environment;
+  const { instance, kept, end, deleteAfter = 0 } = row;
+  if (kept === true) return deleteAfter > deletionTime(clock) && end > logStart;
+  const savedMs = shortage.affects(instance) ? Math.max(0, tuning.deleteGraceMs - SHORT_GRACE_MS) : 0;
+  return deleteAfter - savedMs > deletionTime(clock);
+}
