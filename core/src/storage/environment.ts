@@ -3,7 +3,6 @@ import { Copier } from '../mirror/copier.ts';
 import { originOf } from '../mirror/origin.ts';
 import { loopUtilization } from '../runtime/system.ts';
 import { Holds } from '../settings/hold.ts';
-import { storageCounters } from '../shard/counters.ts';
 import { DEFAULT_TUNING, type ShardEnvironment } from '../shard/environment.ts';
 import type { LogEnvironment } from '../shard/log-parts.ts';
 import type { StorageOptions } from '../shard/options.ts';
@@ -15,6 +14,7 @@ import { SpaceShortage } from '../shard/space-shortage.ts';
 import { AppendFences } from '../shard/write/append-fences.ts';
 import { AppendGuards } from '../shard/write/append-guards.ts';
 import { DispatchTurns } from '../shard/write/dispatch-turns.ts';
+import { storageCounters } from './counters.ts';
 
 /** Creates what all shards of a node share. `own.clock` is the cluster's clock, and `options.clock` the machine's. */
 export function shardEnvironment(

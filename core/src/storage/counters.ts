@@ -1,5 +1,5 @@
 import type { Metrics } from '../runtime/world.ts';
-import type { ShardCounters } from './environment.ts';
+import type { ShardCounters } from '../shard/environment.ts';
 
 export function storageCounters(metrics: Metrics): ShardCounters {
   const counter = (name: string, help: string) => metrics.counter(name, help);
