@@ -73,12 +73,12 @@ function segmentTable({ segments = [] }: Shard, engines: Engines['engines'], now
   return table(segments, {
     Engine: ({ instance }) => h(EngineName, { instance }),
     State: ({ state, keptUntil }) => (keptUntil ? `copy, kept for ${duration(keptUntil - now)}` : state.toLowerCase()),
-    'Waiting for': ({ waitsFor }: DescribedSegment) => waitsFor?.join('; '),
     '#Base': ({ base }) => count(base),
     '#End': ({ end }) => count(end),
     '#Size': ({ bytes }) => size(bytes),
     '#Age': ({ appendedAt }) => duration(appendedAt && now - appendedAt),
     '#Cost/month': (segment) => money(cost(segment)),
+    'Waiting for': ({ waitsFor }: DescribedSegment) => waitsFor?.join('; '),
   });
 }
 

@@ -247,6 +247,7 @@ test('a key-value store keeps what a takeover has deleted, until it is given bac
   for (const topic of ['t', 'local']) await shardOf(node, topic).trim(1);
   // a round of upkeep has then visited both
   await expect.poll(() => shardOf(node, 'local').log.deleting, POLL).toEqual([]);
+  expect((await command(['topic', 'describe', 't'], { node })).out).toMatch(/DELETING .* the store's previous owner$/m);
   await node.stop();
   node = await start('original', `node.takeOverStoresBefore=${new Date(Date.now() + 1).toISOString()}`);
   expect(await valuesOf(node, 't')).toEqual(['kept']);

@@ -1,4 +1,5 @@
 /** The Schemas view, decoded messages and the storage timeline, in a real browser. */
+import { holdAnnotations } from '@robustmq/core/internal';
 import avsc from 'avsc';
 import { afterAll, expect, test } from 'vitest';
 import { DAY_MS, HOUR_MS, PASSWORD, startPlantedNode, THREE_TIERS } from '../../server/test/planted-node.ts';
@@ -117,6 +118,17 @@ test('a topic in three tiers shows where its records are, what they cost and wha
   await press('Shard 5');
   await card('Segments of shard 5').getByRole('button', { name: 'Next' }).click();
   await expectText(/11 to 20 of/, card('Segments of shard 5'));
+});
+
+test('a segment that is past its retention shows what it is waiting for', async () => {
+  const annotations = holdAnnotations({ id: 'q', name: `queue ${MARKUP}` });
+  const settings = { retention: { ms: HOUR_MS }, annotations };
+  await node.plant('held', settings, () => [{ ageMs: DAY_MS, bytes: 1000, offsets: 1 }]);
+  await open('topics/held');
+  await expectText(/past retention, kept for a reader/, card('Storage'));
+  await card('Segments of shard 0')
+    .getByRole('cell', { name: `queue ${MARKUP}` })
+    .waitFor();
 });
 
 test('a topic with archive.within shows what a restore would miss', async () => {

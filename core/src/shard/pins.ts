@@ -5,10 +5,10 @@ import type { ChainView } from './chain-view.ts';
 /**
  * - `expire`: retention moves the log start past the segment.
  * - `evict`: an engine that runs out of memory drops it. Pins only decide which segment goes first.
- * - `unlink`: its row leaves the chain, once it is below the log start.
+ * - `unlink`: its row leaves the chain, once it is below the log start. Its records are erased all the same.
  * - `compact`: compaction or expiry removes some of its records.
- * - `rewrite`: a copy on the same instance replaces it.
- * - `move`: a copy on another instance replaces it.
+ * - `rewrite`: a copy replaces it. This includes `compact` and `move`.
+ * - `move`: it goes to another instance.
  * - `delete`: its engine deletes it, after it has left the chain.
  */
 export type Action = 'expire' | 'evict' | 'unlink' | 'compact' | 'rewrite' | 'move' | 'delete';

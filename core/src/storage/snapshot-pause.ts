@@ -82,7 +82,7 @@ export class SnapshotPause implements Pause {
     // compaction could drop a record of the snapshot in favour of a newer one that is not in it
     const isCompactionPaused = (): boolean => this.isBrieflyPaused || (this.#isLeased && !!this.#lease?.compaction);
     inShards.set('paused compaction', {
-      against: ['compact', 'rewrite', 'move'],
+      against: ['rewrite'],
       of: ({ topic }) => topic.settings.cleanup !== 'delete' && isCompactionPaused() && pin,
     });
     // a shortage of space must not shorten the grace period of what the snapshot may be reading

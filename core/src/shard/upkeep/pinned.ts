@@ -18,7 +18,7 @@ const OWN_PINS: readonly PinSource<LogView>[] = [
     of: (log) => log.environment.holds.on(log.topic).map((hold) => pinOfHold(log, hold)),
   },
   {
-    against: ['expire', 'compact', 'rewrite', 'move'],
+    against: ['expire', 'rewrite'],
     of: ({ lastStable }) => ({ id: OPEN_TRANSACTION, waitsFor: OPEN_TRANSACTION, from: lastStable }),
   },
   {
@@ -37,8 +37,10 @@ const OWN_PINS: readonly PinSource<LogView>[] = [
 /** The pins against doing this to the shard's segments. For `delete`, {@link storePinsOn} applies as well. */
 export function pinsOn(log: LogView, action: Action, ignoredId?: string): Pin[] {
   const pins: Pin[] = [];
+  const isRewrite = action === 'compact' || action === 'move';
   for (const sources of [OWN_PINS, log.environment.pins.inShards.values()])
-    for (const { against, of } of sources) if (against.includes(action)) pins.push(...[of(log) || []].flat());
+    for (const { against, of } of sources)
+      if (against.includes(action) || (isRewrite && against.includes('rewrite'))) pins.push(...[of(log) || []].flat());
   return ignoredId === undefined ? pins : pins.filter(({ id }) => id !== ignoredId);
 }
 

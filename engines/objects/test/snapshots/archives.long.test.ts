@@ -199,10 +199,12 @@ test('a stale shard keeps the archived transactions from before the cut', async 
 });
 
 test('records stay in the archive while the backup is failing', async () => {
-  const { backup, alter, pass } = await archivedWorld(ON_BUCKET);
+  const { backup, alter, pass, cluster } = await archivedWorld(ON_BUCKET);
   backup.before = () => Promise.reject(new StorageError('STORE_UNAVAILABLE', 'down'));
   await alter({ engine: 'hot' });
   await pass(5 * MINUTE);
+  const [oldest] = await cluster.clock.run(cluster.shard('orders', 0).shard.segments());
+  expect(oldest.waitsFor).toEqual(['the next scheduled snapshot']);
   expect(await keysOf(await backup.restored(), 'orders')).toEqual(['first', 'second']);
 });
 
