@@ -17,12 +17,6 @@ import { UnverifiedLinks } from './unverified-links.ts';
 
 const SCAN_CONCURRENCY = 16;
 
-export interface HiddenTransactions {
-  readonly shards: ReadonlyMap<ArchivedShard, CheckedShard>;
-  /** The highest producer id in a marker with links, or -1. */
-  readonly maxProducerId: number;
-}
-
 interface CheckedShard {
   readonly segments: readonly ArchivedSegment[];
   readonly hiddenFrom?: number;
@@ -36,7 +30,7 @@ export async function hidePartialTransactions(
   topics: readonly ArchivedTopic[],
   scanner: SegmentScanner,
   clock: Clock,
-): Promise<HiddenTransactions> {
+): Promise<Map<ArchivedShard, CheckedShard>> {
   const byTopic = new Map(topics.map((topic) => [topic.id, scansOf(topic)]));
   const scanOf = ({ topicId, shard }: Link): ShardScan | undefined => byTopic.get(topicId)?.get(shard);
   const all = [...byTopic.values()].flatMap((shards) => [...shards.values()]);
@@ -45,11 +39,9 @@ export async function hidePartialTransactions(
   // the transactions that had records after the end of a shard's archive, or may have had
   const suspects: Suspects = new Map();
   const unverified = new UnverifiedLinks(scanOf);
-  let maxProducerId = -1;
   await forEachShard((scan) =>
     scan.read(scanner, (commit) => {
       const { producerId, transaction } = commit;
-      maxProducerId = Math.max(maxProducerId, producerId);
       unverified.visit(scan, commit);
       for (const link of commit.links) {
         const other = scanOf(link);
@@ -70,7 +62,7 @@ export async function hidePartialTransactions(
     const checked = await hide(scan, firstPartial, scanner);
     shards.set(scan.shard, { ...checked, ...(scan.unverified && { unverified: scan.unverified }) });
   });
-  return { shards, maxProducerId };
+  return shards;
 }
 
 /** The manifests as a restored node would write them. */
@@ -84,9 +76,7 @@ export async function withHiddenTransactions<Tier extends { reader: ArchiveReade
   const hidden = await unlessDamaged(
     hidePartialTransactions(topics, new SegmentScanner((one) => tierOf(one).reader), clock),
   );
-  const byId = new Map(
-    [...(hidden?.shards.values() ?? [])].flatMap(({ segments }) => segments.map((one) => [one.id, one])),
-  );
+  const byId = new Map([...(hidden?.values() ?? [])].flatMap(({ segments }) => segments.map((one) => [one.id, one])));
   const update = (shard: ArchivedShard) => ({
     ...shard,
     segments: shard.segments.map((one) => byId.get(one.id) ?? one),

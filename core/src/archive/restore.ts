@@ -170,8 +170,8 @@ async function restoreManifests(options: RestoreOptions): Promise<RestoreReport>
   const archived = joined.map(({ topic }) => topic);
   const hidden = await hidePartialTransactions(archived, scanner, options.clock);
   if (scanner.damaged.size > 0) options.missing?.(missingRanges(tiers, new Set([...lost, ...scanner.damaged])));
-  // a later restore must not take the transactions of a new producer for those of an old one
-  if (hidden.maxProducerId >= 0) await skipProducerIds(meta, random, hidden.maxProducerId + 1);
+  // an archive has no counter, and a producer may have an id that none of its records shows
+  await skipProducerIds(meta, random, 10 ** 9, true);
   const schemas = await resumeSchemas(meta, random, schemaRows);
   const topics: RestoredTopic[] = [];
   for (const { topic, newest } of joined) {
@@ -180,7 +180,7 @@ async function restoreManifests(options: RestoreOptions): Promise<RestoreReport>
     const settings = settingsFor(topic, newest.instance, options);
     const chains = Array.from({ length: topic.shardCount }, (_, shard) => {
       const found = topic.shards.find((candidate) => candidate.shard === shard);
-      const { segments, ...findings } = (found && hidden.shards.get(found)) ?? { segments: [] };
+      const { segments, ...findings } = (found && hidden.get(found)) ?? { segments: [] };
       const whole = found && { ...found, segments };
       const chain = restoredChain(whole, { topicId: topic.id, shard, elapsedMs, engine: settings.engine, tierOf });
       return { ...chain, ...findings };

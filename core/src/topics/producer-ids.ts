@@ -1,4 +1,4 @@
-import type { Meta } from '../meta/port.ts';
+import type { Meta, MetaEntry } from '../meta/port.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { StorageError } from '../runtime/errors.ts';
 import type { Random } from '../runtime/world.ts';
@@ -18,10 +18,13 @@ const nextCodec: RowCodec<{ next: number }> = rowCodec('P', 1, ({ next }) => {
   return { next };
 });
 
-/** Skips `count` ids, since some may have been issued that this Meta does not know about. */
-export async function skipProducerIds(meta: Meta, random: Random, count: number): Promise<void> {
-  const entry = await meta.get(KEY);
-  const next = (entry === undefined ? 0 : nextCodec.decode(entry.value, KEY).next) + count;
+/**
+ * Skips `count` ids, since some may have been issued that this Meta does not know about.
+ * @param needsOwnRange nothing says how far the lost counter was, so this one moves to a random range, once
+ */
+export async function skipProducerIds(meta: Meta, random: Random, count: number, needsOwnRange = false): Promise<void> {
+  const known = nextIdOf(await meta.get(KEY));
+  const next = known + count + (needsOwnRange && known < MIN_JUMP ? randomJump(random) : 0);
   await meta.commit({ id: random.uuid(), puts: [{ key: KEY, value: nextCodec.encode({ next }) }] });
 }
 
@@ -66,8 +69,7 @@ export class ProducerIds {
       const entry = await this.#meta.get(KEY);
       const needsOwnRange = this.#needsOwnRange();
       const jumps = needsOwnRange && (await this.#meta.get(OWN_RANGE_KEY)) === undefined;
-      const jump = jumps ? MIN_JUMP + Math.floor(this.#random.next() * RANDOM_JUMP) : 0;
-      const first = (entry === undefined ? 0 : nextCodec.decode(entry.value, KEY).next) + jump;
+      const first = nextIdOf(entry) + (jumps ? randomJump(this.#random) : 0);
       const result = await this.#meta.commit({
         id: this.#random.uuid(),
         guards: [{ key: KEY, revision: entry?.revision ?? 0 }],
@@ -90,4 +92,12 @@ export class ProducerIds {
       },
     );
   }
+}
+
+function nextIdOf(entry: MetaEntry | undefined): number {
+  return entry === undefined ? 0 : nextCodec.decode(entry.value, KEY).next;
+}
+
+function randomJump(random: Random): number {
+  return MIN_JUMP + Math.floor(random.next() * RANDOM_JUMP);
 }

@@ -107,6 +107,18 @@ describe('A restore', () => {
     );
   });
 
+  it("stores a new producer's batch, although a producer of the lost cluster is still running", async () => {
+    await openArchivedWorld();
+    const survivor = await world.node.storage.allocateProducerId();
+    await world.loseAllButArchive();
+    await restore(world.meta);
+    await world.start();
+    const shard = await world.shard();
+    const { base } = await shard.append([batch(['old'], { id: survivor, sequence: 0 })]);
+    await shard.append([batch(['new'], { id: await world.node.storage.allocateProducerId(), sequence: 0 })]);
+    expect((await world.read()).slice(6)).toEqual([`${base}:old`, `${base + 1}:new`]);
+  });
+
   it('leaves a gap that later manifests record, so that it does not count as missing records', async () => {
     await openArchivedWorld();
     await world.loseAllButArchive();

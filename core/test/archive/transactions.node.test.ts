@@ -41,7 +41,7 @@ it('an archive that ends before the transaction markers exposes only committed r
   const options = { clock: systemClock, random: systemRandom, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
   await restoreArchive({ ...options, meta: world.meta, reader: await world.archive(), manifest, instance: 'cold' });
   await world.start();
-  // the new cluster reuses the same producer ids
+  // a producer of the lost cluster keeps its id
   await send(2, 'after');
   await end(2, 'commit');
   const shard = await world.shard();
