@@ -101,7 +101,10 @@ export async function recoverChain(
 }
 
 /** A row for the lost tail of a segment, whose offsets must not be reused. */
-export function gapAfter(row: SegmentRow, { seq, id }: Pick<SegmentRow, 'seq' | 'id'>): SegmentRow {
+export function gapAfter(
+  row: Pick<SegmentRow, 'instance' | 'incarnation' | 'epoch' | 'appendMaxTs' | 'end'>,
+  { seq, id }: Pick<SegmentRow, 'seq' | 'id'>,
+): SegmentRow {
   const { instance, incarnation, epoch, appendMaxTs, end: base } = row;
   const empty = { bytes: 0, crc: 0, minTs: -1, maxTs: -1 };
   return { seq, id, state: 'LOST', instance, incarnation, epoch, appendMaxTs, base, end: -1, ...empty };
