@@ -4,11 +4,11 @@ import { MAX_ABORTED } from '../batch/transactions/aborted.ts';
 import { endingOf, firstOffsetOf } from '../batch/transactions/control-batch.ts';
 import { segmentId } from '../chain/chain.ts';
 import type { AppendedSegment, ArchiveReader, SegmentReader } from '../engine.ts';
+import { skipsFor } from '../recovery/skips.ts';
 import { type Range, readableRanges, unlessDamaged } from '../shard/read/readable.ts';
 import { withReader } from '../shard/read/with-reader.ts';
 import { batchesOf, replaySegment } from '../shard/write/recovery.ts';
 import type { ArchivedSegment, ArchivedShard } from './manifest.ts';
-import { SEQ_GAP } from './restored-chain.ts';
 import type { SegmentLabel } from './segment-label.ts';
 
 export interface Found extends Omit<AppendedSegment, 'label'> {
@@ -35,12 +35,13 @@ export async function placeInShard(topicId: string, listed: ArchivedShard, all: 
   const listedEnd = Math.max(logStart, listed.segments.at(-1)?.end ?? 0);
   const placed: Placed[] = [];
   let nextSeq = all.reduce((most, { seq }) => Math.max(most, seq + 1), listed.nextSeq);
+  const restoredBelow = listed.nextSeq - skipsFor('archive').segments / 2;
   let unacknowledged: Found | undefined;
   let limit = Number.POSITIVE_INFINITY;
   for (const found of all.toSorted((a, b) => b.seq - a.seq)) {
     const { label, committed, ranges } = found;
     // Without a label, it is usually what is left of a listed segment. Each restore skips sequence numbers.
-    if (label === undefined && (committed <= listedEnd || found.seq < listed.nextSeq - SEQ_GAP / 2)) continue;
+    if (label === undefined && (committed <= listedEnd || found.seq < restoredBelow)) continue;
     const base = ranges[0]?.base ?? 0;
     if (label === undefined && committed < base) {
       unacknowledged ??= found;

@@ -6,10 +6,14 @@
  */
 
 import { NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
-import { headCodec, headKey, liveKey, segmentCodec, segmentKey } from '../chain/chain.ts';
+import { liveKey } from '../chain/chain.ts';
 import type { ArchiveReader } from '../engine.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta, MetaMutation } from '../meta/port.ts';
+import type { ChainPlan } from '../recovery/chain-plan.ts';
+import { SCHEMAS } from '../recovery/schema-rows.ts';
+import { skipsFor } from '../recovery/skips.ts';
+import { type MetaWriter, skipIds, writeChain } from '../recovery/write-plan.ts';
 import { isStorageError, StorageError } from '../runtime/errors.ts';
 import type { Clock, Random } from '../runtime/world.ts';
 import { type ChangedSetting, changedSettings } from '../settings/changed-settings.ts';
@@ -18,11 +22,10 @@ import type { TopicPolicy } from '../settings/policy.ts';
 import { mergeOverrides, resolveSettings } from '../settings/settings.ts';
 import { NO_TABLE, TABLE_DIRECTORY } from '../settings/tables/settings.ts';
 import { usableColderTiers } from '../settings/tiers.ts';
-import { skipProducerIds } from '../topics/producer-ids.ts';
 import { restoreAnnotations } from '../topics/restored-start.ts';
 import { type TopicRow, topicCodec, topicKey } from '../topics/table.ts';
 import { withAppendedSegments } from './appended-segments.ts';
-import { readSchemas, resumeSchemas } from './archived-schemas.ts';
+import { readSchemas } from './archived-schemas.ts';
 import { joinTiers, segmentsIn, tierLookup } from './join-tiers.ts';
 import type { ArchivedSegment, ArchivedTopic, ArchiveManifest } from './manifest.ts';
 import { type ManifestRow, manifestKey, manifestRowCodec } from './manifest-row.ts';
@@ -35,7 +38,7 @@ import {
   restoreMarkerCodec,
   restoreUnfinishedError,
 } from './restore-marker.ts';
-import { type RestoredChain, restoredChain } from './restored-chain.ts';
+import { restoredChain } from './restored-chain.ts';
 import { SegmentScanner } from './segment-scanner.ts';
 import { compareObjects, type OrphanObject } from './verify.ts';
 
@@ -127,8 +130,6 @@ interface AdoptedTier extends Tier {
   readonly toDiscard: readonly OrphanObject[];
 }
 
-/** The maximum number of rows per commit. */
-const MAX_ROWS = 100;
 /** The instance that a node gets when it becomes part of a cluster. */
 const IMPLICIT_JOURNAL = 'journal';
 const ADOPT_BATCH_SIZE = 1000;
@@ -170,9 +171,8 @@ async function restoreManifests(options: RestoreOptions): Promise<RestoreReport>
   const archived = joined.map(({ topic }) => topic);
   const hidden = await hidePartialTransactions(archived, scanner, options.clock);
   if (scanner.damaged.size > 0) options.missing?.(missingRanges(tiers, new Set([...lost, ...scanner.damaged])));
-  // an archive has no counter, and a producer may have an id that none of its records shows
-  await skipProducerIds(meta, random, 10 ** 9, true);
-  const schemas = await resumeSchemas(meta, random, schemaRows);
+  await skipIds(options, skipsFor('archive'), schemaRows);
+  const schemas = [...schemaRows.keys()].filter((key) => key.startsWith(`${SCHEMAS}id/`)).length;
   const topics: RestoredTopic[] = [];
   for (const { topic, newest } of joined) {
     options.progress?.('topics', topics.length, joined.length);
@@ -197,7 +197,7 @@ async function restoreManifests(options: RestoreOptions): Promise<RestoreReport>
       ...(changed.length > 0 && { changed }),
     });
     if (isResuming && (await meta.get(topicKey(topic.name))) !== undefined) continue; // created by the previous attempt
-    for (const [shard, chain] of chains.entries()) await putChain(options, topic.id, shard, chain);
+    for (const chain of chains) await writeChain(options, chain);
     const annotations = { ...topic.annotations, ...restoreAnnotations(chains.map(({ head }) => head.reserved)) };
     await putTopic(options, { ...topic, settings, annotations }, followsDefault);
   }
@@ -310,7 +310,7 @@ async function adoptAll(
 
 /** Makes the next manifest's number higher than that of any document in the store, finished or not. */
 export async function putManifestRow(
-  { meta, random, reader, manifest, instance }: Tier & Pick<RestoreOptions, 'meta' | 'random'>,
+  { meta, random, reader, manifest, instance }: Tier & MetaWriter,
   digest: string = NAMED_DIGEST,
 ): Promise<void> {
   const numbers = await manifestNumbers(reader);
@@ -329,20 +329,6 @@ export async function putManifestRow(
   });
 }
 
-export async function putChain(
-  { meta, random }: Pick<RestoreOptions, 'meta' | 'random'>,
-  topicId: string,
-  shard: number,
-  chain: RestoredChain,
-): Promise<void> {
-  const rows = [
-    { key: headKey(topicId, shard), value: headCodec.encode(chain.head) },
-    ...chain.rows.map((row) => ({ key: segmentKey(topicId, shard, row.seq), value: segmentCodec.encode(row) })),
-  ];
-  for (let at = 0; at < rows.length; at += MAX_ROWS)
-    await meta.commit({ id: random.uuid(), puts: rows.slice(at, at + MAX_ROWS) });
-}
-
 function followsDefaultEngine({ name, settings }: ArchivedTopic, options: RestoreOptions): boolean {
   const { engines, policy, defaultEngine } = options;
   if (policy === undefined || settings.engine !== IMPLICIT_JOURNAL || engines.has(IMPLICIT_JOURNAL)) return false;
@@ -351,12 +337,11 @@ function followsDefaultEngine({ name, settings }: ArchivedTopic, options: Restor
 }
 
 export async function putTopic(
-  options: Pick<RestoreOptions, 'meta' | 'random'>,
+  { meta, random }: MetaWriter,
   topic: ArchivedTopic,
   followsDefault: boolean,
   edit = (row: TopicRow): TopicRow => row,
 ): Promise<void> {
-  const { meta, random } = options;
   const { id, name, shardCount, annotations } = topic;
   const unset = followsDefault && { engine: null, engineSettings: null };
   const { shards: _fixed, ...overrides } = mergeOverrides(
@@ -406,10 +391,13 @@ function settingsFor({ id, settings }: ArchivedTopic, newest: string, options: R
   };
 }
 
-function reportOf(
-  { head, rows, ...findings }: RestoredChain & Pick<RestoredShard, 'hiddenFrom' | 'unverified'>,
-  shard: number,
-): RestoredShard {
+export function reportOf({
+  topicId: _,
+  shard,
+  head,
+  rows,
+  ...findings
+}: ChainPlan & Pick<RestoredShard, 'hiddenFrom' | 'unverified'>): RestoredShard {
   const sealedRows = rows.filter(({ state }) => state === 'SEALED');
   return {
     shard,

@@ -2,11 +2,12 @@ import type { Topic } from '../adapter.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import type { ArchiveReader } from '../engine.ts';
 import type { Meta } from '../meta/port.ts';
+import { SCHEMA_HEAD } from '../recovery/schema-rows.ts';
 import type { Clock, Timer } from '../runtime/world.ts';
 import { instancesOf } from '../settings/tiers.ts';
 import { unlessDamaged } from '../shard/read/readable.ts';
 import { Allowance } from './allowance.ts';
-import { encodeSchemas, readSchemas, SCHEMA_HEAD } from './archived-schemas.ts';
+import { encodeSchemas, readSchemas } from './archived-schemas.ts';
 
 interface SchemaCopiesOptions {
   readonly engines: ReadonlyMap<string, EngineInstance>;

@@ -7,9 +7,9 @@ import {
   linkedCommitOf,
   transactionOf,
 } from '../batch/transactions/control-batch.ts';
+import { followsRestore } from '../recovery/skips.ts';
 import { PRODUCER_IDLE_MS } from '../shard/state/producers.ts';
 import type { ArchivedSegment, ArchivedShard } from './manifest.ts';
-import { followsRestore } from './restored-chain.ts';
 import type { SegmentScanner } from './segment-scanner.ts';
 
 /** Offsets or transaction numbers, excluding `end`. */

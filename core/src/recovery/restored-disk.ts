@@ -13,35 +13,30 @@ import {
   liveKey,
   type SegmentRow,
   segmentCodec,
-  segmentId,
-  segmentKey,
 } from '../chain/chain.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import { founderOf } from '../membership/cluster.ts';
 import { HEARTBEATS, heartbeatCodec } from '../membership/rows.ts';
-import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { Pace } from '../runtime/async/pace.ts';
-import type { Clock, Random } from '../runtime/world.ts';
-import { gapAfter } from '../shard/write/recovery.ts';
+import type { Clock } from '../runtime/world.ts';
 import { TOPICS, topicCodec } from '../topics/table.ts';
+import { planSkip, type ShardRef } from './chain-plan.ts';
+import { skipsFor } from './skips.ts';
+import { type MetaWriter, writeChain } from './write-plan.ts';
 
 const GAP_CONCURRENCY = 64;
 
-export interface MetaWriter {
-  readonly meta: Meta;
-  readonly random: Random;
+export interface GapWriter extends MetaWriter {
   readonly clock: Clock;
 }
 
-interface OpenShard {
-  readonly topicId: string;
-  readonly shard: number;
+interface OpenShard extends ShardRef {
   /** Its first unsealed segment on the disk. */
   readonly open: SegmentRow;
 }
 
-interface RestoredDisk extends MetaWriter {
+interface RestoredDisk extends GapWriter {
   readonly node: number;
   readonly engines: ReadonlyMap<string, EngineInstance>;
   /** The copy was made before this wall time, in ms. */
@@ -64,7 +59,7 @@ export async function skipLostTails(disk: RestoredDisk): Promise<number> {
 }
 
 /** Adds a gap to each shard with an unsealed segment that matches. @returns the number of these shards */
-export async function addGaps(disk: MetaWriter, isOnDisk: (row: SegmentRow) => boolean): Promise<number> {
+export async function addGaps(disk: GapWriter, isOnDisk: (row: SegmentRow) => boolean): Promise<number> {
   const { meta, clock } = disk;
   const openByShard = new Map<string, SegmentRow>();
   for await (const { key, value } of rowsOf(meta, CHAINS)) {
@@ -85,23 +80,15 @@ export async function addGaps(disk: MetaWriter, isOnDisk: (row: SegmentRow) => b
   return added.filter(Boolean).length;
 }
 
-async function addGap({ meta, random }: MetaWriter, { topicId, shard, open }: OpenShard): Promise<boolean> {
+async function addGap(target: MetaWriter, { topicId, shard, open }: OpenShard): Promise<boolean> {
+  const { meta } = target;
   // a guard fails only if another node has changed the shard meanwhile
   for (;;) {
     const [found, live] = await Promise.all([meta.get(headKey(topicId, shard)), meta.get(liveKey(topicId))]);
     if (found === undefined || live === undefined) return false;
     const head = headCodec.decode(found.value, found.key);
-    const seq = head.nextSeq;
-    // recovery sets its bounds: from the end that it finds to the reserved offset
-    const gap = gapAfter(open, { seq, id: segmentId(topicId, shard, seq) });
-    const { ok } = await meta.commit({
-      id: random.uuid(),
-      guards: [found, live].map(({ key, revision }) => ({ key, revision })),
-      puts: [
-        { key: found.key, value: headCodec.encode({ ...head, nextSeq: seq + 1 }) },
-        { key: segmentKey(topicId, shard, seq), value: segmentCodec.encode(gap) },
-      ],
-    });
-    if (ok) return true;
+    const plan = planSkip({ topicId, shard, head, rows: [open] }, skipsFor('disk'));
+    const guards = [found, live].map(({ key, revision }) => ({ key, revision }));
+    if (await writeChain(target, plan, { guards })) return true;
   }
 }

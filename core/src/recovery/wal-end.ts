@@ -9,7 +9,7 @@ import { Loop } from '../runtime/async/loop.ts';
 import { isStorageError } from '../runtime/errors.ts';
 import type { DirectoryMarker } from '../runtime/fs/directory-marker.ts';
 import type { Logger } from '../runtime/world.ts';
-import { addGaps, type MetaWriter } from './restored-disk.ts';
+import { addGaps, type GapWriter } from './restored-disk.ts';
 
 /** What a node adds to the context of the engines in this repository. */
 export interface WalEndContext {
@@ -21,7 +21,7 @@ export interface WalEndContext {
   markWalDirectory?(dir: string, wal: { readonly incarnation: string; durableEnd(): number }): Promise<DirectoryMarker>;
 }
 
-interface WalEndOptions extends MetaWriter {
+interface WalEndOptions extends GapWriter {
   readonly logger: Logger;
   readonly node: number;
   readonly instance: { readonly name: string; readonly engine: { readonly incarnation: string } };

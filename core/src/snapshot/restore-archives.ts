@@ -1,4 +1,5 @@
 /** The archives of a snapshot's cluster, as they are at the time of the restore. */
+
 import { withAppendedSegments } from '../archive/appended-segments.ts';
 import { type JoinedShard, type JoinedTopic, joinTiers, segmentsIn, tierLookup } from '../archive/join-tiers.ts';
 import { withReplacedQueue, withStartAtCut } from '../archive/later-consumers.ts';
@@ -11,8 +12,9 @@ import { compareObjects, type OrphanObject } from '../archive/verify.ts';
 import { NEW_HEAD, type SegmentRow } from '../chain/chain.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta } from '../meta/port.ts';
+import type { MetaWriter } from '../recovery/write-plan.ts';
 import { isStorageError } from '../runtime/errors.ts';
-import type { Clock, Random } from '../runtime/world.ts';
+import type { Clock } from '../runtime/world.ts';
 import { isInternal } from '../settings/internal.ts';
 import { mergeOverrides } from '../settings/settings.ts';
 import { restoreAnnotations } from '../topics/restored-start.ts';
@@ -43,12 +45,6 @@ export interface Continuation {
 
 export interface PlannedShard extends ShardPlan {
   readonly listed: JoinedShard;
-}
-
-interface Target {
-  readonly meta: Meta;
-  readonly clock: Clock;
-  readonly random: Random;
 }
 
 /** A manifest is dated before its contents are collected. */
@@ -182,7 +178,7 @@ export class RestoreArchives {
   }
 
   /** Must precede the opening of the engines. */
-  async takeOver(target: Target): Promise<void> {
+  async takeOver(target: MetaWriter): Promise<void> {
     for (const tier of this.#mode.takesOver ? this.tiers : []) {
       const { incarnation } = await tier.reader.adopt(metaOfInstance(target.meta, tier.instance), []);
       this.#incarnations.set(tier.instance, incarnation);
@@ -195,7 +191,7 @@ export class RestoreArchives {
    * @returns the rows of those that were copied, which are deleted once a manifest lists the copies
    */
   async adopt(
-    { meta, clock }: Target,
+    { meta, clock }: { readonly meta: Meta; readonly clock: Clock },
     topic: SavedTopic,
     { bounds, parts, listed }: PlannedShard,
   ): Promise<SegmentRow[]> {

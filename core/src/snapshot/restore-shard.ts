@@ -5,15 +5,16 @@
 
 import type { Topic } from '../adapter.ts';
 import type { ArchivedSegment } from '../archive/manifest.ts';
-import { unusedOffset } from '../archive/restored-chain.ts';
 import { checkBatch, forEachBatch } from '../batch/check.ts';
 import { isControl, nextOffset, patchOffsetAndEpoch } from '../batch/header.ts';
 import { decodeRecords } from '../batch/records.ts';
 import { encodeBatch } from '../batch/records-encode.ts';
 import type { GapOutcomes } from '../batch/transactions/aborted.ts';
-import { type EpochStart, type HeadRow, type SegmentRow, SegmentStats, segmentId } from '../chain/chain.ts';
+import { type EpochStart, type SegmentRow, SegmentStats } from '../chain/chain.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import { resetRow, resetState } from '../mirror/reset.ts';
+import { type ChainPlan, gapRow } from '../recovery/chain-plan.ts';
+import { offsetAfter, type Skips } from '../recovery/skips.ts';
 import { StorageError } from '../runtime/errors.ts';
 import type { Random } from '../runtime/world.ts';
 import { configOn, isArchiveTier } from '../settings/tiers.ts';
@@ -26,19 +27,6 @@ import type { SnapshotFolder } from './folder.ts';
 import { type SavedSegment, snapshotDamagedError } from './format.ts';
 import type { PlannedShard, RestoreArchives } from './restore-archives.ts';
 import type { Part } from './restore-plan.ts';
-
-/**
- * Headroom for epochs that the old cluster may have used since. A client that has seen one of them must consider the
- * restored shard newer.
- */
-const EPOCH_GAP = 10_000;
-const MS_PER_EPOCH = 10_000;
-
-/** How far ids skip ahead: by a number of fixed gaps, and with time, so that two restores never share any. */
-export interface Headroom {
-  readonly gaps: number;
-  readonly ms: number;
-}
 
 /** Returns a replacement for the value of a key's newest record, or undefined to keep it. */
 export type Amend = (key: string, value: Uint8Array) => Uint8Array | undefined;
@@ -54,7 +42,7 @@ export interface RestoreShardOptions {
   readonly now: number;
   /** Time since the snapshot was taken, which does not count towards retention. */
   readonly elapsedMs: number;
-  readonly headroom: Headroom;
+  readonly skips: Skips;
   readonly random: Random;
   readonly signal: AbortSignal;
   readonly amend: Amend | undefined;
@@ -65,10 +53,7 @@ export interface RestoreShardOptions {
 }
 
 /** @throws SNAPSHOT_DAMAGED, and the errors of the engines' `ingest` */
-export async function restoreShard(
-  plan: PlannedShard,
-  options: RestoreShardOptions,
-): Promise<{ readonly head: HeadRow; readonly rows: readonly SegmentRow[] }> {
+export async function restoreShard(plan: PlannedShard, options: RestoreShardOptions): Promise<ChainPlan> {
   const { bounds, parts, listed } = plan;
   const chain = new Chain(options, Math.min(bounds.logStart, parts[0]?.base ?? bounds.logStart));
   const archived = new ArchivedParts(plan, options.archives, options.signal, options.now - options.elapsedMs);
@@ -96,22 +81,22 @@ export async function restoreShard(
     else if (part.isAdopted) chain.adopt(part, source);
     else await chain.add(part, archived.chunks(part, trim));
   }
-  const { index: shard, topic, headroom } = options;
+  const { index: shard, topic, skips } = options;
   const empty = { ...bounds, shard, id: '', instance: topic.settings.engine, base: 0, appendedAt: 0, chunks: [] };
   const last = parts.at(-1) ?? empty;
   fillTo(bounds.end, last);
   await chain.addAmendments(last);
   if (options.skipsOffsets)
-    fillTo(unusedOffset(Math.max(chain.end, listed.reserved), headroom.ms), { ...empty, epoch: last.epoch });
+    fillTo(offsetAfter(Math.max(chain.end, listed.reserved), skips), { ...empty, epoch: last.epoch });
   const epoch = parts.reduce((highest, part) => Math.max(highest, part.epoch), Math.max(bounds.epoch, listed.epoch));
   const head = {
-    epoch: epoch + headroom.gaps * EPOCH_GAP + Math.floor(headroom.ms / MS_PER_EPOCH),
+    epoch: epoch + skips.epochs,
     owner: 0,
     logStart,
     reserved: chain.end,
     nextSeq: options.firstSeq + chain.rows.length,
   };
-  return { head, rows: chain.rows };
+  return { topicId: topic.id, shard, head, rows: chain.rows };
 }
 
 async function* chunksOf({ chunks }: SavedSegment, options: RestoreShardOptions): AsyncGenerator<Uint8Array> {
@@ -255,22 +240,9 @@ class Chain {
   /** An empty row for the next segment. */
   #row({ instance, base, end, epoch, appendedAt }: SavedSegment): SegmentRow {
     const { topic, index, firstSeq, now, elapsedMs, engineFor } = this.#options;
-    const seq = firstSeq + this.rows.length;
     const { name, engine } = engineFor(instance);
-    return {
-      seq,
-      id: segmentId(topic.id, index, seq),
-      instance: name,
-      incarnation: engine.incarnation,
-      state: 'LOST',
-      base,
-      end,
-      epoch,
-      bytes: 0,
-      crc: 0,
-      minTs: -1,
-      maxTs: -1,
-      appendMaxTs: appendedAt === 0 ? now : Math.min(now, appendedAt + elapsedMs),
-    };
+    const appendMaxTs = appendedAt === 0 ? now : Math.min(now, appendedAt + elapsedMs);
+    const before = { instance: name, incarnation: engine.incarnation, epoch, appendMaxTs, end: base };
+    return gapRow({ topicId: topic.id, shard: index }, firstSeq + this.rows.length, before, end);
   }
 }

@@ -6,15 +6,16 @@
  * start while the marker exists.
  */
 
-import { readSchemas, resumeSchemas } from '../archive/archived-schemas.ts';
+import { readSchemas } from '../archive/archived-schemas.ts';
 import { RESTORE_MARKER_KEY, restoreMarkerCodec, restoreUnfinishedError } from '../archive/restore-marker.ts';
-import { SEQ_GAP } from '../archive/restored-chain.ts';
 import { PRESENCE_TOPIC } from '../broker/internal-names.ts';
-import { headCodec, headKey, liveKey, segmentCodec, segmentIdPrefix, segmentKey } from '../chain/chain.ts';
+import { liveKey, segmentIdPrefix } from '../chain/chain.ts';
 import type { EngineInstance } from '../engine/instance.ts';
-import { META_LIMITS, type Meta } from '../meta/port.ts';
+import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { restoredMirror } from '../mirror/restored.ts';
+import { type Skips, skipsFor } from '../recovery/skips.ts';
+import { type Put, putAll, skipIds, writeChain } from '../recovery/write-plan.ts';
 import { collect } from '../runtime/async/collect.ts';
 import { RobustError, StorageError } from '../runtime/errors.ts';
 import type { Clock, Random } from '../runtime/world.ts';
@@ -22,7 +23,6 @@ import { type ChangedSetting, changedSettings } from '../settings/changed-settin
 import { policyFor, type TopicPolicy } from '../settings/policy.ts';
 import { TABLE_ROWS, tableSettingsOf } from '../settings/tables/settings.ts';
 import { isArchiveTier } from '../settings/tiers.ts';
-import { skipProducerIds } from '../topics/producer-ids.ts';
 import { topicCodec, topicKey, topicOf } from '../topics/table.ts';
 import type { SnapshotFolder } from './folder.ts';
 import { ROW_SHAPE, type SavedRow, type SavedTopic, type SnapshotManifest } from './format.ts';
@@ -32,17 +32,13 @@ import { nextOrigin } from './origin.ts';
 import { originRow } from './origin-row.ts';
 import { type Continuation, type PlannedShard, RestoreArchives } from './restore-archives.ts';
 import type { Unrestored } from './restore-plan.ts';
-import { type Amend, type Headroom, restoreShard } from './restore-shard.ts';
+import { type Amend, restoreShard } from './restore-shard.ts';
 import { durableEngine, restoredOverrides } from './restored-settings.ts';
 import { withPin } from './scheduled/pins.ts';
 import { restoredTableRows, type TableRestore } from './table-rows.ts';
 
-/** Headroom for producer ids that the old cluster may have issued since, to producers that are still running. */
-const PRODUCER_GAP = 10 ** 9;
 /** Segment ids are never reused, so each attempt gets its own range of this size in each shard. */
 const SEQS_PER_ATTEMPT = 10 ** 6;
-/** The gap in schema ids doubles after this time, which adds one id per second. */
-const SCHEMA_GAP_MS = 10 ** 8;
 /** The internal topics whose offsets clients see. Those of `__later` are in the ids of delayed messages. */
 const WITH_VISIBLE_OFFSETS: readonly string[] = ['__later', PRESENCE_TOPIC];
 export const CLOCK_SKEW_MS = 2000;
@@ -115,10 +111,11 @@ async function restoreAll(options: RestoreSnapshotOptions): Promise<TopicRestore
   if (continuation !== undefined) await archives.check(folder, saved, manifest.takenAt);
   const schemas = await readSchemas(continuation?.takesOver ? archives.tiers : [], manifest.takenAt - CLOCK_SKEW_MS);
   const { gaps, ...origin } = await nextOrigin(options, continuation?.takesOver === true);
-  const headroom = (): Headroom => ({
-    gaps,
-    ms: continuation ? Math.max(0, Math.floor(clock.wall()) - origin.since) : 0,
-  });
+  const skips = (): Skips =>
+    skipsFor(continuation ? 'snapshot' : 'rewind', {
+      times: gaps,
+      ms: Math.max(0, Math.floor(clock.wall()) - origin.since),
+    });
   const { engines, tries } = await begin(options, archives);
   let bytes = 0;
   const restored = (more: number): void => {
@@ -132,7 +129,7 @@ async function restoreAll(options: RestoreSnapshotOptions): Promise<TopicRestore
     engines,
     tries,
     restored,
-    headroom,
+    skips,
     policy: policyFor(options.policy, engines),
   };
   const topics: TopicRestored[] = [];
@@ -150,9 +147,7 @@ async function restoreAll(options: RestoreSnapshotOptions): Promise<TopicRestore
     if (continuation !== undefined) yield* restoredTableRows(tables, saved, options);
   };
   await putAll(options, rows());
-  const { ms } = headroom();
-  await skipProducerIds(meta, random, gaps * PRODUCER_GAP + ms);
-  if (continuation !== undefined) await resumeSchemas(meta, random, schemas, gaps + ms / SCHEMA_GAP_MS);
+  await skipIds(options, skips(), schemas);
   await meta.commit({ id: random.uuid(), puts: [originRow(origin)], deletes: [RESTORE_MARKER_KEY] });
   return topics;
 }
@@ -203,7 +198,8 @@ async function begin(options: RestoreSnapshotOptions, archives: RestoreArchives)
 interface RestoreContext extends RestoreSnapshotOptions, RestoreAttempt {
   readonly archives: RestoreArchives;
   restored(bytes: number): void;
-  headroom(): Headroom;
+  /** They grow with time, because the old cluster may still be running. */
+  skips(): Skips;
 }
 
 async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<TopicRestored> {
@@ -254,16 +250,17 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
     const { bounds, listed } = plan;
     if (bounds.end === 0 && bounds.epoch === 0 && !skipsOffsets) return; // the shard was never used
     const replaced = await archives.adopt(parts, saved, plan);
-    const { head, rows } = await restoreShard(plan, {
+    const skips = parts.skips();
+    const chain = await restoreShard(plan, {
       folder,
       archives,
       skipsOffsets,
       topic,
       index,
-      firstSeq: (archives.tiers.length > 0 ? listed.nextSeq + SEQ_GAP : 1) + tries * SEQS_PER_ATTEMPT,
+      firstSeq: (archives.tiers.length > 0 ? listed.nextSeq + skips.segments : 1) + tries * SEQS_PER_ATTEMPT,
       now,
       elapsedMs,
-      headroom: parts.headroom(),
+      skips,
       random,
       signal,
       engineFor,
@@ -271,13 +268,7 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
       drops: parts.continuation?.drops?.get(name),
       restored: parts.restored,
     });
-    await putAll(parts, [
-      { key: headKey(id, index), value: headCodec.encode(head) },
-      ...[...rows, ...replaced].map((one) => ({
-        key: segmentKey(id, index, one.seq),
-        value: segmentCodec.encode(one),
-      })),
-    ]);
+    await writeChain(parts, { ...chain, rows: [...chain.rows, ...replaced] });
   });
   await putAll(parts, [
     { key: liveKey(id), value: new Uint8Array(0) },
@@ -301,29 +292,4 @@ async function deletePartialTopic(
       for (const id of ids) if (!archived.has(id)) await engine.delete(id);
       ids = await engine.list({ prefix, after: ids.at(-1) ?? '', limit: PAGE_SIZE });
     }
-}
-
-interface Put {
-  readonly key: string;
-  readonly value: Uint8Array;
-}
-
-/** Writes the rows in as few commits as Meta's limits allow. */
-async function putAll(
-  { meta, random }: Pick<RestoreContext, 'meta' | 'random'>,
-  all: AsyncIterable<Put> | Iterable<Put>,
-): Promise<void> {
-  let puts: Put[] = [];
-  let bytes = 0;
-  for await (const put of all) {
-    const size = Buffer.byteLength(put.key) + put.value.length;
-    if (puts.length === META_LIMITS.operations || bytes + size > META_LIMITS.bytes) {
-      await meta.commit({ id: random.uuid(), puts });
-      puts = [];
-      bytes = 0;
-    }
-    puts.push(put);
-    bytes += size;
-  }
-  if (puts.length > 0) await meta.commit({ id: random.uuid(), puts });
 }

@@ -1,7 +1,7 @@
 import { rowCodec } from '@robustmq/core';
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { resumeSchemas } from '../../src/archive/archived-schemas.ts';
+import { resumeSchemas } from '../../src/recovery/schema-rows.ts';
 
 const KEY = 'schema/subject/s';
 const codec = rowCodec('Y', 1, (json) => json);

@@ -2,15 +2,18 @@
  * Lets a backup of Meta continue in stores that the original has changed since. Segments that were merged, moved or
  * sealed meanwhile are found through the newest manifests. It runs before any shard is opened, and can be repeated.
  */
+
 import { withAppendedSegments } from '../../archive/appended-segments.ts';
-import { readSchemas, resumeSchemas } from '../../archive/archived-schemas.ts';
+import { readSchemas } from '../../archive/archived-schemas.ts';
 import { joinTiers, tierLookup } from '../../archive/join-tiers.ts';
 import type { ArchivedTopic } from '../../archive/manifest.ts';
 import { putManifestRow } from '../../archive/restore.ts';
 import { hasRole } from '../../broker/roles.ts';
 import { NODES, nodeCodec } from '../../membership/rows.ts';
 import { rowsOf } from '../../meta/rows-of.ts';
-import { type SkippedShard, skipAhead } from '../../recovery/lost-commits.ts';
+import { type SkippedShard, skipShards } from '../../recovery/lost-commits.ts';
+import { skipsFor } from '../../recovery/skips.ts';
+import { skipIds } from '../../recovery/write-plan.ts';
 import { StorageError } from '../../runtime/errors.ts';
 import { TOPICS, topicCodec, topicKey, topicOf } from '../../topics/table.ts';
 import { isOwnFolder, type ResumeOptions, resumeShard } from './resume-shard.ts';
@@ -70,8 +73,9 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
       resumed.push({ topicId, shard, keepsOffsets: isMirror });
     }
   }
-  await resumeSchemas(meta, random, await readSchemas(stores), options.takeovers);
-  await skipAhead(meta, random, resumed, options.takeovers);
+  const skips = skipsFor('takeover', { times: options.takeovers });
+  await skipIds(options, skips, await readSchemas(stores));
+  await skipShards(options, resumed, skips);
   for (const store of stores)
     if (isOwnFolder(store)) await putManifestRow({ meta, random, ...store });
     else

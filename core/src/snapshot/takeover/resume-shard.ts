@@ -1,14 +1,12 @@
 /** Updates one shard of a backup from the manifests and key-value stores that it takes over. */
 import type { ArchivedSegment, ArchivedShard } from '../../archive/manifest.ts';
 import { archivedBatches } from '../../archive/read-segments.ts';
-import { putChain, type RestoreOptions } from '../../archive/restore.ts';
+import type { RestoreOptions } from '../../archive/restore.ts';
 import { toSealedRow } from '../../archive/restored-chain.ts';
 import { SegmentScanner } from '../../archive/segment-scanner.ts';
 import type { Span } from '../../archive/shard-scan.ts';
 import {
   type HeadRow,
-  headCodec,
-  headKey,
   isUnsealed,
   liveSegments,
   NEW_HEAD,
@@ -18,9 +16,9 @@ import {
 } from '../../chain/chain.ts';
 import { readChain } from '../../chain/read-chains.ts';
 import { metaOfInstance } from '../../guard/scoped-meta.ts';
-import type { Meta } from '../../meta/port.ts';
-import { SKIPPED_EPOCHS } from '../../recovery/lost-commits.ts';
-import type { Random } from '../../runtime/world.ts';
+import type { ChainPlan } from '../../recovery/chain-plan.ts';
+import { skipsFor } from '../../recovery/skips.ts';
+import { type MetaWriter, writeChain } from '../../recovery/write-plan.ts';
 import type { TopicPolicy } from '../../settings/policy.ts';
 import { instanceOf } from '../../shard/environment.ts';
 import { unlessDamaged } from '../../shard/read/readable.ts';
@@ -51,9 +49,7 @@ export interface ResumedStore extends Pick<RestoreOptions, 'reader' | 'manifest'
   readonly incarnation: string;
 }
 
-export interface ResumeOptions extends ClusterAccess {
-  readonly meta: Meta;
-  readonly random: Random;
+export interface ResumeOptions extends ClusterAccess, MetaWriter {
   readonly policy: TopicPolicy;
   readonly stores: readonly ResumedStore[];
   /** Since the backup, including this one. */
@@ -74,32 +70,28 @@ interface TopicOptions extends ResumeOptions, Access {
   tierOf(segment: ArchivedSegment): ResumedStore;
 }
 
-interface Chain {
-  readonly head: HeadRow;
-  readonly rows: readonly SegmentRow[];
-}
-
 export async function resumeShard(
   options: TopicOptions,
   shard: number,
   archived: ArchivedShard | undefined,
 ): Promise<void> {
-  const read = (): Promise<Chain> => readChain(options.meta, options.topicId, shard);
+  const { meta, topicId } = options;
+  const read = async (): Promise<ChainPlan> => ({ ...(await readChain(meta, topicId, shard)), topicId, shard });
   let backup = await read();
-  if (archived !== undefined && !options.isMirror && (await removeLastGap(options, shard, backup)))
-    backup = await read();
+  if (archived !== undefined && !options.isMirror && (await removeLastGap(options, backup))) backup = await read();
   if (archived !== undefined) await resumeFromManifests(options, archived, backup);
   let chain = archived === undefined ? backup : await read();
-  if (await resumeFromEngines(options, shard, chain, backup.rows)) chain = await read();
-  await sealInStores(options, shard, chain);
+  if (await resumeFromEngines(options, chain, backup.rows)) chain = await read();
+  await sealInStores(options, chain);
 }
 
 /** A restore ignores write-ahead objects from before a takeover, so the next manifest must list their segments. */
-async function sealInStores(options: TopicOptions, shard: number, { head, rows }: Chain): Promise<void> {
+async function sealInStores(options: TopicOptions, chain: ChainPlan): Promise<void> {
+  const { head, rows } = chain;
   const open = rows.filter((row) => isUnsealed(row) && row.base >= 0 && options.hasManifest(row.instance));
   if (open.length === 0) return;
   const ended = await Promise.all(open.map((row) => settled(options, row, head, [])));
-  await putChain(options, options.topicId, shard, { head, rows: ended.filter(({ state }) => state === 'SEALED') });
+  await writeChain(options, { ...chain, rows: ended.filter(({ state }) => state === 'SEALED') });
 }
 
 export function isOwnFolder({ reader, incarnation }: ResumedStore): boolean {
@@ -110,24 +102,19 @@ export function isOwnFolder({ reader, incarnation }: ResumedStore): boolean {
  * `cluster recover` has skipped offsets that the store may have. The takeover skips the rest of them again.
  * @returns whether the chain has changed
  */
-async function removeLastGap(
-  { meta, random, topicId }: TopicOptions,
-  shard: number,
-  { head, rows }: Chain,
-): Promise<boolean> {
+async function removeLastGap(options: TopicOptions, { topicId, shard, head, rows }: ChainPlan): Promise<boolean> {
   const live = liveSegments(rows);
   const last = live.findLastIndex(({ state }) => state !== 'LOST');
   // the gap hides these transactions
   if (live[last]?.uncommitted?.length) return false;
   const deletes = live.slice(last + 1).map(({ seq }) => segmentKey(topicId, shard, seq));
   const isSkipped = last < 0 && head.logStart > 0 && head.logStart === head.reserved;
-  const puts = isSkipped ? [{ key: headKey(topicId, shard), value: headCodec.encode({ ...head, logStart: 0 }) }] : [];
-  if (deletes.length + puts.length === 0) return false;
-  await meta.commit({ id: random.uuid(), deletes, puts });
-  return true;
+  if (deletes.length === 0 && !isSkipped) return false;
+  const logStart = isSkipped ? 0 : head.logStart;
+  return await writeChain(options, { topicId, shard, head: { ...head, logStart }, rows: [] }, { deletes });
 }
 
-async function resumeFromManifests(options: TopicOptions, archived: ArchivedShard, backup: Chain): Promise<void> {
+async function resumeFromManifests(options: TopicOptions, archived: ArchivedShard, backup: ChainPlan): Promise<void> {
   const { meta, topicId, tierOf } = options;
   const { head, rows: stored } = backup;
   const { rows, segments, needless, fork } = await compare(options, head, stored, archived);
@@ -166,7 +153,7 @@ async function resumeFromManifests(options: TopicOptions, archived: ArchivedShar
   );
   for (const [{ reader, instance }, own] of Map.groupBy(used, tierOf))
     await reader.adopt(metaOfInstance(meta, instance), own);
-  await putChain(options, topicId, archived.shard, { ...chain, rows: [...sealed, ...chain.rows, ...deleting] });
+  await writeChain(options, { ...chain, rows: [...sealed, ...chain.rows, ...deleting] });
   const from = fork?.end ?? listed.find(({ id }) => !ids.has(id))?.base;
   if (from !== undefined)
     options.logger.warn({ topicId, shard: archived.shard, from }, 'these archived records do not continue the backup');
@@ -234,7 +221,7 @@ async function settled(
 
 /** Above the epochs of earlier takeovers from the same backup. */
 function fencingEpoch({ takeovers }: TopicOptions, head: HeadRow): number {
-  return head.epoch + takeovers * SKIPPED_EPOCHS;
+  return head.epoch + skipsFor('takeover', { times: takeovers }).epochs;
 }
 
 /**
@@ -243,11 +230,9 @@ function fencingEpoch({ takeovers }: TopicOptions, head: HeadRow): number {
  */
 async function resumeFromEngines(
   options: TopicOptions,
-  shard: number,
-  { head, rows }: Chain,
+  { topicId, shard, head, rows }: ChainPlan,
   stored: readonly SegmentRow[],
 ): Promise<boolean> {
-  const { topicId } = options;
   const isOpen = (row: SegmentRow): boolean => isUnsealed(row) && isInKeyValueStore(options, row);
   const found = await findReplacements(options, rows);
   const ended = await Promise.all(
@@ -270,8 +255,7 @@ async function resumeFromEngines(
   if (listed.length === 0) return false;
   const nextSeq = listed.reduce((next, { seq }) => Math.max(next, seq + 1), 0);
   const archived = { ...NEW_HEAD, shard, nextSeq, reserved: listed.at(-1)?.end ?? 0 };
-  await putChain(options, topicId, shard, resumedChain(head, rows, { topicId, archived, listed, gone: new Set() }));
-  return true;
+  return await writeChain(options, resumedChain(head, rows, { topicId, archived, listed, gone: new Set() }));
 }
 
 /** @param ended the rows of `stored`, with the ends that their engines report now */

@@ -1,9 +1,8 @@
 /** Updates the chain of a backup from manifests that the original wrote later. Pure. */
 
 import type { ArchivedShard } from '../../archive/manifest.ts';
-import type { RestoredChain } from '../../archive/restored-chain.ts';
-import { type HeadRow, isUnsealed, liveSegments, type SegmentRow, segmentId } from '../../chain/chain.ts';
-import { gapAfter } from '../../shard/write/recovery.ts';
+import { type HeadRow, isUnsealed, liveSegments, type SegmentRow } from '../../chain/chain.ts';
+import { type ChainPlan, gapRow } from '../../recovery/chain-plan.ts';
 import { firstOverlap } from './fork.ts';
 
 export interface ResumedChainOptions {
@@ -20,7 +19,8 @@ export function resumedChain(
   before: HeadRow,
   rows: readonly SegmentRow[],
   { topicId, archived, listed, gone }: ResumedChainOptions,
-): RestoredChain {
+): ChainPlan {
+  const ref = { topicId, shard: archived.shard };
   const live = liveSegments(rows);
   const known = new Set(rows.filter((row) => !isUnsealed(row)).map(({ id }) => id));
   const listedIds = new Set(listed.map(({ id }) => id));
@@ -42,9 +42,7 @@ export function resumedChain(
   let nextSeq = Math.max(before.nextSeq, archived.nextSeq);
   const gaps = chain.flatMap((row, at) => {
     const end = chain[at + 1]?.base ?? row.end;
-    if (row.end < 0 || end <= row.end) return [];
-    const seq = nextSeq++;
-    return { ...gapAfter(row, { seq, id: segmentId(topicId, archived.shard, seq) }), end };
+    return row.end < 0 || end <= row.end ? [] : gapRow(ref, nextSeq++, row, end);
   });
   const start = chain[0]?.base ?? 0;
   const head = {
@@ -56,7 +54,7 @@ export function resumedChain(
     logStart: Math.max(before.logStart, start, start >= knownEnd && start === added[0]?.base ? archived.logStart : 0),
   };
   const sources = Map.groupBy(replaced, (row) => firstOverlap(added, row));
-  return { head, rows: [...deleting, ...added.map((row) => withOwnOutcomes(row, sources.get(row))), ...gaps] };
+  return { ...ref, head, rows: [...deleting, ...added.map((row) => withOwnOutcomes(row, sources.get(row))), ...gaps] };
 }
 
 /** An earlier takeover may have hidden transactions that this chain has whole, or the other way round. */

@@ -1,7 +1,8 @@
 import { encodeBatch, StorageError } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { skipAhead } from '../../../../core/src/recovery/lost-commits.ts';
+import { skipShards } from '../../../../core/src/recovery/lost-commits.ts';
+import { skipsFor } from '../../../../core/src/recovery/skips.ts';
 import { at as copied, marker, mirrorOn } from '../../../../core/test/mirror/source-log.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { readAll } from '../../../../core/test/storage/harness.ts';
@@ -163,7 +164,7 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     const backup = await original.copy();
     await write(original, 't', 'after');
     await skip(original, 4);
-    await skipAhead(backup.meta, backup.random, [{ topicId: id, shard: 0 }]);
+    await skipShards(backup, [{ topicId: id, shard: 0 }], skipsFor('recover'));
     await takeOver(backup, original);
     expect(await read(backup, 't')).toEqual([...before, 'after']);
   });

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { readSchemas, SCHEMA_HEAD } from '../../../../core/src/archive/archived-schemas.ts';
+import { readSchemas } from '../../../../core/src/archive/archived-schemas.ts';
 import { rowCodec } from '../../../../core/src/meta/row.ts';
+import { SCHEMA_HEAD } from '../../../../core/src/recovery/schema-rows.ts';
 import { readAll } from '../../../../core/test/storage/harness.ts';
 import { BUCKET_RULES, impose } from '../support/bucket-rules.ts';
 import { lakeWorld } from '../year/lake-world.ts';
