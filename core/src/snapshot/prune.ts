@@ -2,6 +2,7 @@
  * Deletes snapshots: first their manifests, then the data that no other snapshot references. If interrupted, it leaves
  * data that the next run deletes.
  */
+import { collect } from '../runtime/async/collect.ts';
 import { Pace } from '../runtime/async/pace.ts';
 import { RobustError } from '../runtime/errors.ts';
 import type { Clock, Random } from '../runtime/world.ts';
@@ -9,6 +10,7 @@ import { isDamage, isMark, markedFiles } from './damage-marks.ts';
 import type { SnapshotFolder } from './folder.ts';
 import { PACK_NAME, SCHEDULED_NAME, SNAPSHOT_NAME, type SnapshotManifest } from './format.ts';
 import { withLock } from './lock.ts';
+import { isRestorable } from './restorable.ts';
 import { isBlobDamaged } from './reusable-blobs.ts';
 import { isOrphan } from './scheduled/packs.ts';
 import { readPin } from './scheduled/pins.ts';
@@ -86,17 +88,17 @@ export async function surplusSnapshots(
   for (const file of markedFiles(await list('manifests')))
     if (usable.has(file) && (PACK_NAME.test(file) || (await isBlobDamaged(folder, file)))) usable.delete(file);
   const byPage = new Map<string, string[]>();
-  const isUsable = async (manifest: SnapshotManifest): Promise<boolean> => {
-    for await (const files of folder.files(manifest, byPage))
-      if (!files.every((file) => usable.has(file))) return false;
-    return true;
-  };
+  const filesOf = (manifest: SnapshotManifest): Promise<string[] | 'damaged'> =>
+    collect(folder.files(manifest, byPage)).then(
+      (files) => files.flat(),
+      (error: unknown) => (isDamage(error) ? 'damaged' : Promise.reject(error)),
+    );
   const names: string[] = [];
   const damaged: string[] = [];
   let kept = 0;
   for (const manifest of manifests.toReversed())
     if (kept === keep) names.unshift(manifest.name);
-    else if (await isUsable(manifest).catch((error: unknown) => !isDamage(error) && Promise.reject(error))) kept++;
+    else if (isRestorable(await filesOf(manifest), (file) => !usable.has(file)) === 'yes') kept++;
     else damaged.unshift(manifest.name);
   return { names, damaged };
 }

@@ -4,6 +4,7 @@
  *
  * A store that refuses deletions collects expired snapshots without limit, so only the oldest of those are tracked.
  */
+
 import { Pace } from '../../runtime/async/pace.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { errorMessage } from '../../runtime/error-message.ts';
@@ -12,6 +13,7 @@ import { isDamage, markedFiles, markOf } from '../damage-marks.ts';
 import type { SnapshotFolder } from '../folder.ts';
 import { PACK_NAME, SCHEDULED_NAME, type SnapshotManifest, timeOfName } from '../format.ts';
 import { forEachConcurrently } from '../jobs.ts';
+import { isRestorable } from '../restorable.ts';
 import { DAY_MS } from './merge.ts';
 import { type CheckStore, isIntact, isOrphan, timeOfPack } from './packs.ts';
 import { readPin } from './pins.ts';
@@ -195,12 +197,12 @@ export class Inventory {
     const timesOf = (names: Iterable<string>): number[] => [...names].flatMap((one) => this.#snapshots.get(one) ?? []);
     const all = [...this.#snapshots.keys()].sort();
     // a damaged snapshot must not be the only one of its hour or day
-    const intact = all.filter((name) => this.#isRestorable(name) === 'yes');
+    const intact = all.filter((name) => isRestorable(this.#damageOf(name), (file) => this.damaged.has(file)) === 'yes');
     const kept = new Set([
       ...[all, intact].flatMap((names) => timesToKeep(timesOf(names), now, keepMs)),
       ...timesOf(this.#pinned),
       // an older snapshot may be the last good one
-      ...timesOf(newest !== undefined && this.#isRestorable(newest.name) === 'yes' ? [newest.name] : all),
+      ...timesOf(newest !== undefined && intact.includes(newest.name) ? [newest.name] : all),
     ]);
     const expired = all.filter((name) => timesOf([name]).some((time) => !kept.has(time)));
     this.refusal = undefined;
@@ -256,16 +258,15 @@ export class Inventory {
     return new Set(all.filter((name) => !untracked.has(name)));
   }
 
-  /** As far as is known without reading it. */
-  #isRestorable(name: string): 'yes' | 'no' | 'unknown' {
-    if (this.#held.has(name) || this.#damagedManifests.has(name)) return 'no';
+  /** The damaged files that a snapshot needs. Undefined for one that is not tracked. */
+  #damageOf(name: string): string[] | 'damaged' | undefined {
+    if (this.#held.has(name) || this.#damagedManifests.has(name)) return 'damaged';
     const time = this.#snapshots.get(name);
-    if (time === undefined) return 'unknown';
-    for (const file of this.damaged) {
+    if (time === undefined) return undefined;
+    return [...this.damaged].filter((file) => {
       const use = this.#files.get(file);
-      if (use !== undefined && use.first <= time && time <= use.last) return 'no';
-    }
-    return 'yes';
+      return use !== undefined && use.first <= time && time <= use.last;
+    });
   }
 
   /** Gives up after a few failures. @returns the names that it has deleted */
