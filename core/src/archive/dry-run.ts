@@ -4,20 +4,27 @@ import { type RestoreOptions, type RestoreReport, restoreArchive } from './resto
 
 const DONE = { ok: true, revision: 1 } as const;
 
-/** Is empty, and stays so. */
-const NO_META: Meta = {
+const EMPTY: Pick<Meta, 'get' | 'list'> = {
   get: async () => undefined,
   list: async () => ({ entries: [], revision: 0, more: false }),
-  commit: async () => DONE,
-  commitEach: async (mutations) => mutations.map(() => DONE),
-  async *watch() {},
 };
 
 /** Runs a whole restore, but keeps none of its changes. Needs readers from `openArchive`. */
 export function dryRunRestore(options: Omit<RestoreOptions, 'meta'>): Promise<RestoreReport> {
-  const readOnly = <Tier extends { readonly reader: ArchiveReader }>(tier: Tier): Tier => ({
-    ...tier,
-    reader: { ...tier.reader, adopt: async () => ({ incarnation: tier.reader.cluster }) },
-  });
-  return restoreArchive({ ...readOnly(options), otherTiers: (options.otherTiers ?? []).map(readOnly), meta: NO_META });
+  const otherTiers = (options.otherTiers ?? []).map(withoutAdoption);
+  return restoreArchive({ ...withoutAdoption(options), otherTiers, meta: withoutCommits() });
+}
+
+export function withoutAdoption<Tier extends { readonly reader: ArchiveReader }>(tier: Tier): Tier {
+  return { ...tier, reader: { ...tier.reader, adopt: async () => ({ incarnation: tier.reader.cluster }) } };
+}
+
+export function withoutCommits(meta: typeof EMPTY = EMPTY): Meta {
+  return {
+    get: (key) => meta.get(key),
+    list: (options) => meta.list(options),
+    commit: async () => DONE,
+    commitEach: async (mutations) => mutations.map(() => DONE),
+    async *watch() {},
+  };
 }

@@ -1,6 +1,7 @@
 /** Scheduled snapshots, for the server. Not public API. */
 
 export { allSnapshotsIn, around, describingClusters, lastSnapshot } from '../snapshot/catalog.ts';
+export { discardingInstance, dryRunSnapshot, readOnlyStore } from '../snapshot/dry-run.ts';
 export { timeOfName } from '../snapshot/format.ts';
 export type { ArchiveTier } from '../snapshot/live-archives.ts';
 export { type ChosenSnapshot, newestSnapshot } from '../snapshot/origin.ts';

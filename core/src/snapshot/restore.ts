@@ -7,6 +7,7 @@
  */
 
 import { readSchemas } from '../archive/archived-schemas.ts';
+import { type RestoredShard, reportOf } from '../archive/restore.ts';
 import { RESTORE_MARKER_KEY, restoreMarkerCodec, restoreUnfinishedError } from '../archive/restore-marker.ts';
 import { PRESENCE_TOPIC } from '../broker/internal-names.ts';
 import { liveKey, segmentIdPrefix } from '../chain/chain.ts';
@@ -60,6 +61,8 @@ export interface RestoreSnapshotOptions {
   readonly continuation?: Continuation | undefined;
   /** @internal */
   readonly tables?: TableRestore | undefined;
+  /** @internal Called for each restored shard that is not of an internal topic. */
+  readonly onShard?: (topic: string, shard: RestoredShard) => void;
   readonly clock: Clock;
   readonly random: Random;
   readonly signal: AbortSignal;
@@ -269,6 +272,7 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
       restored: parts.restored,
     });
     await writeChain(parts, { ...chain, rows: [...chain.rows, ...replaced] });
+    if (!topic.internal) parts.onShard?.(name, reportOf(chain));
   });
   await putAll(parts, [
     { key: liveKey(id), value: new Uint8Array(0) },

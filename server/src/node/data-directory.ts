@@ -84,7 +84,7 @@ export async function openDataDirectory(path: string): Promise<DataDirectory> {
 }
 
 /** Throws if the directory contains unrelated files, since it was then almost certainly given by mistake. */
-async function refuseForeign(path: string): Promise<void> {
+export async function refuseForeign(path: string): Promise<void> {
   const names = await readdir(path);
   if (names.includes(FORMAT_FILE)) return;
   const foreign = names.filter((name) => !ALLOWED_ENTRIES.has(name));

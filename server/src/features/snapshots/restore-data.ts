@@ -1,9 +1,13 @@
 /** Restores a snapshot into the data directory and the engines of a configuration, as those of a single node. */
 
-import { readdir } from 'node:fs/promises';
+import { cp, mkdtemp, readdir, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import {
+  type EngineInstance,
   noopMetrics,
   type OpenEngineInstance,
+  type RestoredShard,
   silentLogger,
   systemClock,
   systemRandom,
@@ -11,10 +15,10 @@ import {
 } from '@robustmq/core';
 import type { Config, ConfiguredEngine } from '@robustmq/core/config';
 import type { FormatBarrierContext } from '@robustmq/core/internal';
-import type { Continuation } from '@robustmq/core/internal/snapshot';
+import { type Continuation, discardingInstance, dryRunSnapshot } from '@robustmq/core/internal/snapshot';
 import { notEmpty, type RestoreSnapshotOptions, restoreSnapshot, type TopicRestored } from '@robustmq/core/snapshot';
-import { openEtcdMeta, openLevelMeta } from '@robustmq/meta';
-import { openDataDirectory } from '../../node/data-directory.ts';
+import { type LevelMeta, openEtcdMeta, openLevelMeta } from '@robustmq/meta';
+import { openDataDirectory, refuseForeign } from '../../node/data-directory.ts';
 import { openEngine } from '../../node/open-engine.ts';
 import { engineWith } from '../../plugins/name-clashes.ts';
 import { recordRestoredEngine } from '../../plugins/owners.ts';
@@ -25,50 +29,30 @@ const RAISED_BARRIER: FormatBarrierContext = { formatBarrier: { isRaised: true, 
 /** A directory with one of these entries has been used by a node. It is refused before anything in it is opened. */
 const NODE_MARKERS = ['CLUSTER', 'raft', 'DISPOSABLE'];
 
+const WORLD = { clock: systemClock, random: systemRandom, logger: silentLogger };
+
+interface Options extends Pick<RestoreSnapshotOptions, 'folder' | 'manifest' | 'signal' | 'progress'> {
+  readonly continuation?: Continuation | undefined;
+  readonly onShard?: (topic: string, shard: RestoredShard) => void;
+  /** Other features' options for `restoreSnapshot`. The map is filled when the engines open. */
+  readonly featureOptions?: (engines: ReadonlyMap<string, EngineInstance>) => object;
+}
+
 /** @throws DATA_NOT_EMPTY, and as `openDataDirectory` and `restoreSnapshot` */
-export async function restoreData(
-  config: Config,
-  options: Pick<RestoreSnapshotOptions, 'folder' | 'manifest' | 'signal' | 'progress'> & {
-    readonly continuation?: Continuation | undefined;
-    /** Other features' options for `restoreSnapshot`. The map is filled when the engines open. */
-    readonly featureOptions?: (engines: ReadonlyMap<string, OpenEngineInstance>) => object;
-  },
-): Promise<TopicRestored[]> {
-  if ((await namesIn(config.data)).some((name) => NODE_MARKERS.includes(name)))
-    throw notEmpty(`${config.data} holds the data of a node`, 'Choose a new directory with --data');
-  const { abortIfOngoing } = await import('@robustmq/broker-kafka');
-  const world = { clock: systemClock, random: systemRandom, logger: silentLogger };
+export async function restoreData(config: Config, options: Options): Promise<TopicRestored[]> {
+  await refuseNodeData(config);
   const data = await openDataDirectory(config.data);
   const engines = new Map<string, OpenEngineInstance>();
   try {
-    // use a local database even if the configuration says raft: `cluster init` later adopts this database
-    const meta = await (config.meta.use === 'etcd'
-      ? openEtcdMeta({ ...config.meta, ...world })
-      : openLevelMeta({ ...world, dir: data.metaDir }));
+    const meta = await openRestoredMeta(config, data.metaDir);
+    const common = { ...WORLD, meta, metrics: noopMetrics, signal: options.signal, node: config.node.id };
+    const usage = new TopicUsage(noopMetrics, () => []);
+    const open = async (engine: ConfiguredEngine, isAdopted: boolean): Promise<OpenEngineInstance> => {
+      if (isAdopted) await recordRestoredEngine(meta, systemRandom, engine);
+      return await openEngine(engine, data, { ...common, ...RAISED_BARRIER }, usage);
+    };
     try {
-      const common = { ...world, meta, metrics: noopMetrics, signal: options.signal, node: config.node.id };
-      const usage = new TopicUsage(noopMetrics, () => []);
-      return await restoreSnapshot({
-        ...options,
-        ...options.featureOptions?.(engines),
-        ...world,
-        meta,
-        policy: config.policy,
-        amend: new Map([['__transactions', abortIfOngoing]]),
-        async openEngines(own) {
-          for (const engine of config.engines) if (!own.includes(engine.name)) await refuseUsedDirectory(engine);
-          for (const given of config.engines) {
-            const { takesOver, tiers = [] } = options.continuation ?? {};
-            const isAdopted = takesOver && tiers.some(({ instance }) => instance === given.name);
-            // the instance that holds the snapshot stays with the engine that has read it
-            const unadopted = given.name === config.snapshots?.engine ? engineWith('openBlobs', given) : given;
-            const engine = isAdopted ? engineWith('openArchive', given) : unadopted;
-            if (isAdopted) await recordRestoredEngine(meta, systemRandom, engine);
-            engines.set(engine.name, await openEngine(engine, data, { ...common, ...RAISED_BARRIER }, usage));
-          }
-          return engines;
-        },
-      });
+      return await restoreSnapshot({ ...(await coreOptions(config, options, engines, open)), meta });
     } finally {
       await Promise.allSettled([...engines.values()].map((engine) => engine.close()));
       await meta.close();
@@ -76,6 +60,63 @@ export async function restoreData(
   } finally {
     await data.release();
   }
+}
+
+/** Like {@link restoreData}, but changes nothing. The snapshot's folder must be in a `readOnlyStore`. */
+export async function previewData(config: Config, options: Options): Promise<TopicRestored[]> {
+  await refuseNodeData(config);
+  if ((await namesIn(config.data)).length > 0) await refuseForeign(config.data);
+  const all = await coreOptions(config, options, new Map(), async ({ name, definition }) =>
+    discardingInstance(name, definition),
+  );
+  // an earlier restore may have left a database, and opening one changes its files
+  const metaDir = join(config.data, 'meta');
+  const copy = (await namesIn(metaDir)).length > 0 ? await mkdtemp(join(tmpdir(), 'robust-dry-run-')) : undefined;
+  try {
+    if (copy !== undefined) await cp(metaDir, copy, { recursive: true, dereference: true });
+    const meta =
+      copy !== undefined || config.meta.use === 'etcd' ? await openRestoredMeta(config, copy ?? '') : undefined;
+    return await dryRunSnapshot(all, meta).finally(() => meta?.close());
+  } finally {
+    if (copy !== undefined) await rm(copy, { recursive: true, force: true });
+  }
+}
+
+async function refuseNodeData({ data }: Config): Promise<void> {
+  if ((await namesIn(data)).some((name) => NODE_MARKERS.includes(name)))
+    throw notEmpty(`${data} holds the data of a node`, 'Choose a new directory with --data');
+}
+
+/** Uses a local database even if the configuration says raft: `cluster init` later adopts this database. */
+function openRestoredMeta({ meta }: Config, dir: string): Promise<LevelMeta> {
+  return meta.use === 'etcd' ? openEtcdMeta({ ...meta, ...WORLD }) : openLevelMeta({ ...WORLD, dir });
+}
+
+async function coreOptions<Instance extends EngineInstance>(
+  config: Config,
+  options: Options,
+  engines: Map<string, Instance>,
+  open: (engine: ConfiguredEngine, isAdopted: boolean) => Promise<Instance>,
+): Promise<Omit<RestoreSnapshotOptions, 'meta'>> {
+  const { abortIfOngoing } = await import('@robustmq/broker-kafka');
+  const { takesOver = false, tiers = [] } = options.continuation ?? {};
+  return {
+    ...options,
+    ...options.featureOptions?.(engines),
+    ...WORLD,
+    policy: config.policy,
+    amend: new Map([['__transactions', abortIfOngoing]]),
+    async openEngines(own) {
+      for (const engine of config.engines) if (!own.includes(engine.name)) await refuseUsedDirectory(engine);
+      for (const given of config.engines) {
+        const isAdopted = takesOver && tiers.some(({ instance }) => instance === given.name);
+        // the instance that holds the snapshot stays with the engine that has read it
+        const unadopted = given.name === config.snapshots?.engine ? engineWith('openBlobs', given) : given;
+        engines.set(given.name, await open(isAdopted ? engineWith('openArchive', given) : unadopted, isAdopted));
+      }
+      return engines;
+    },
+  };
 }
 
 /**

@@ -1,12 +1,12 @@
 /** The tables' part of `snapshot restore`. */
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { OpenEngineInstance } from '@robustmq/core';
+import type { EngineInstance } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import { TABLE_DIRECTORY } from '@robustmq/core/internal';
 import type { TableRestore, TableRestored } from '@robustmq/core/internal/snapshot';
 
-type Engines = ReadonlyMap<string, OpenEngineInstance>;
+type Engines = ReadonlyMap<string, EngineInstance>;
 
 const MAX_MARK_BYTES = 4096;
 const TABLE_OUTCOMES: Readonly<Record<TableRestored['outcome'], string>> = {

@@ -44,7 +44,9 @@ export async function openArchives(
       const cluster = archives?.[instance];
       const context = { ...SYSTEM_DEPENDENCIES, config: engine.config, signal: io.signal, ...(cluster && { cluster }) };
       const reader = readers.add(await openArchive(engine.definition, instance, context));
-      if (flags.has('old-cluster-is-gone')) await refuseRunningOwner({ instance, reader }, STILL_RUNNING);
+      // this check writes to the store's lease
+      if (flags.has('old-cluster-is-gone') && !flags.has('dry-run'))
+        await refuseRunningOwner({ instance, reader }, STILL_RUNNING);
       // an empty store is taken over too, so that the old cluster cannot return and add snapshots
       const empty = { number: 0, pages: 0, writtenAt: 0, cluster: clusterId, instance, topics: [] };
       const read = cluster === undefined || needed.has(instance) ? manifestToRestore : manifestOf;

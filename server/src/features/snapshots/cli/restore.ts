@@ -1,4 +1,11 @@
-import { type BlobStore, type EngineInstance, RobustError, StorageError, systemClock } from '@robustmq/core';
+import {
+  type BlobStore,
+  type EngineInstance,
+  type RestoredShard,
+  RobustError,
+  StorageError,
+  systemClock,
+} from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import { clientPorts } from '@robustmq/core/internal';
 import {
@@ -8,6 +15,7 @@ import {
   type Continuation,
   describingClusters,
   newestSnapshot,
+  readOnlyStore,
   type TableRestored,
   timeOfName,
   type Unrestored,
@@ -23,7 +31,7 @@ import { changedText, engineCommands } from '../../archive/cli/restore-text.ts';
 import type { SavedEngines } from '../../engines/rows.ts';
 import { parseTime } from '../../records/reset-target.ts';
 import { restoredTableText, tableRestore } from '../../tables/restore.ts';
-import { restoreData } from '../restore-data.ts';
+import { previewData, restoreData } from '../restore-data.ts';
 import { snapshotJson } from '../snapshot-routes.ts';
 import { openArchives } from './archives.ts';
 import { STORE_FLAGS, withStore } from './store.ts';
@@ -42,6 +50,8 @@ const MAX_READ = 1000;
 
 type Engines = ReadonlyMap<string, EngineInstance>;
 
+type ShardReport = RestoredShard & { readonly topic: string };
+
 interface Findings {
   unrestored: readonly Unrestored[];
   /** By instance: why it cannot be read. */
@@ -59,6 +69,7 @@ export const restore: Command = {
       help: 'Take the archives over; with --latest, also their records from after the snapshot',
     },
     'accept-loss': { help: 'Restore the rest if records are missing' },
+    'dry-run': { help: 'Read the snapshot and report what would be restored, but change nothing' },
     ...STORE_FLAGS,
   },
   notes: [
@@ -73,12 +84,15 @@ export const restore: Command = {
     const until = at === undefined ? Number.POSITIVE_INFINITY : parseTime(at, systemClock.wall());
     if (until === undefined)
       throw usage(restore, `--at can't be ${JSON.stringify(at)}`, 'Use a time such as 2030-01-31T08:00Z, or "2h ago".');
-    return withStore(call, (store, config) => restoreAndPrint(call, config, store, until));
+    return withStore(call, (store, config) =>
+      restoreAndPrint(call, config, flags.has('dry-run') ? readOnlyStore(store) : store, until),
+    );
   },
 };
 
 async function restoreAndPrint(call: Call, config: Config, store: BlobStore, until: number): Promise<number> {
   const { io, flags, operands } = call;
+  const isDryRun = flags.has('dry-run');
   const findings: Findings = { unrestored: [], unread: {} };
   const { folder, manifest, damaged } = await choose(call, store, until);
   await using readers = new OpenReaders();
@@ -96,8 +110,9 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
     : undefined;
   let opened: Engines = new Map();
   const tables: TableRestored[] = [];
+  const shards: ShardReport[] = [];
   const topics = await withProgress(io, (showProgress) =>
-    restoreData(config, {
+    (isDryRun ? previewData : restoreData)(config, {
       folder,
       manifest,
       continuation,
@@ -105,11 +120,16 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
         opened = engines;
         return { tables: tableRestore(config, engines, tables) };
       },
+      onShard: (topic, shard) => shards.push({ topic, ...shard }),
       signal: io.signal,
       progress: (bytes) =>
-        showProgress(`${roughSize(bytes)} of ${roughSize(manifest.bytes)} restored`, bytes / manifest.bytes),
+        showProgress(
+          `${roughSize(bytes)} of ${roughSize(manifest.bytes)} ${isDryRun ? 'read' : 'restored'}`,
+          bytes / manifest.bytes,
+        ),
     }),
   );
+  shards.sort((a, b) => a.topic.localeCompare(b.topic) || a.shard - b.shard);
   const snapshot = snapshotJson(manifest);
   const unlisted = continuation?.isLatest ? orphans.summary() : undefined;
   const later = topics.flatMap(({ name, isAfterCut }) => (isAfterCut ? name : []));
@@ -117,11 +137,19 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
   const commands = engineCommands((manifest.addedEngines ?? { instances: [] }) as SavedEngines, config);
   return printResult(
     call,
-    { snapshot, topics, engineCommands: commands, ...(continues && { ...findings, damaged, tables, unlisted }) },
+    {
+      snapshot,
+      topics,
+      shards,
+      engineCommands: commands,
+      ...(continues && { ...findings, damaged, tables, unlisted }),
+    },
     () =>
       [
+        isDryRun ? 'Dry run. The restore would report:\n' : '',
         ...damaged.map((name) => `Snapshot ${name} is damaged or unreadable, and may have been newer\n`),
         `Restored snapshot ${manifest.name} of ${snapshot.takenAt}: ${topics.length} topics, ${roughSize(manifest.bytes)}\n`,
+        isDryRun ? shardsText(shards) : '',
         continuation === undefined ? '' : modeText(continuation, opened) + findingsText(findings),
         unlisted && orphans.count > 0
           ? `${orphans.text()}Could not tell whether they hold records from after the snapshot. They are kept, but were not restored\n`
@@ -138,6 +166,7 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
         startText(config, topics),
         commands.length === 0 ? '' : "Then repeat the old cluster's changes to its engine instances:\n",
         ...commands.map((command) => `  ${command}\n`),
+        isDryRun ? dryRunText(continuation) : '',
       ].join(''),
   );
 }
@@ -218,6 +247,24 @@ async function continuationOf(
       );
     },
   };
+}
+
+function shardsText(shards: readonly ShardReport[]): string {
+  const text = (ranges: RestoredShard['holes']): string =>
+    ranges.flatMap(({ base, end }) => (base < end ? `${base}-${end - 1}` : [])).join(', ') || 'none';
+  const rows = shards.map(({ topic, shard, logStart, holes, next }) => {
+    const kept = [...holes, { base: next }].map(({ base }, at) => ({
+      base: holes[at - 1]?.end ?? logStart,
+      end: base,
+    }));
+    return [topic, shard, text(kept), text(holes), next];
+  });
+  return rows.length > 0 ? table(['TOPIC', 'SHARD', 'OFFSETS KEPT', 'GAPS', 'NEXT OFFSET'], rows) : '';
+}
+
+function dryRunText(continuation: Continuation | undefined): string {
+  const unchecked = continuation?.takesOver ? ' It did not check whether the old cluster is still running.' : '';
+  return `This was a dry run: nothing was changed.${unchecked}\n`;
 }
 
 function modeText({ takesOver, isLatest, tiers }: Continuation, engines: Engines): string {

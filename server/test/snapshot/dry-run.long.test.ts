@@ -1,0 +1,112 @@
+import { createHash } from 'node:crypto';
+import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { run } from '../engine-nodes.ts';
+import { connectionTo, withStore } from '../engine-stores.ts';
+import { append, nextSnapshot, recordsOf, Site } from './site.ts';
+
+const POLL = { timeout: 60_000, interval: 200 };
+const TAKEOVER = ['--latest', '--old-cluster-is-gone'];
+const digestOf = (bytes) => createHash('sha256').update(bytes).digest('hex');
+
+/** Folders are included, because their times show a file that was created and deleted again. */
+async function filesIn(folder) {
+  const files = {};
+  for (const name of ['.', ...(await readdir(folder, { recursive: true }))]) {
+    const found = await stat(join(folder, name));
+    files[name] = [found.mtimeMs, found.mode, found.isFile() && digestOf(await readFile(join(folder, name)))];
+  }
+  return files;
+}
+
+/** Checks that the dry runs change nothing, then restores. @returns the JSON of both, and the preview's text */
+async function previewAndRestore(site, words, bucket?) {
+  const state = async () => ({ files: await filesIn(site.cwd), objects: new Map(bucket?.objects) });
+  const before = await state();
+  const preview = await site.run('restore', ...words, '--dry-run', '--json');
+  const { out: text } = await site.run('restore', ...words, '--dry-run');
+  expect(await state()).toEqual(before);
+  const real = await site.run('restore', ...words, '--json');
+  expect({ code: preview.code, error: preview.error }).toEqual({ code: real.code, error: real.error });
+  expect(withoutGapSizes(preview.out)).toEqual(withoutGapSizes(real.out));
+  return { ...real, text, report: real.out && JSON.parse(real.out) };
+}
+
+/** The last gap grows with time. */
+function withoutGapSizes(out) {
+  return out && JSON.parse(out, (key, value) => (['next', 'end'].includes(key) && value >= 2 ** 20 ? 'far' : value));
+}
+
+async function siteWithSnapshot() {
+  const site = await Site.open();
+  const node = await site.start();
+  await node.storage.createTopic('orders');
+  await append(node, 'orders', ['first', 'second']);
+  await site.create(node, 'one');
+  await node.stop();
+  return { site, node };
+}
+
+test.each([
+  ['takeover', TAKEOVER, 2],
+  ['drill', ['--latest'], 1],
+])('a dry run of a %s reports what the real one does, and changes nothing', (mode, words, kept) =>
+  withStore(async (store) => {
+    const cold = `engines.cold=${JSON.stringify({ ...connectionTo(store), bucket: 'archive' })}`;
+    const site = await Site.open([cold, 'snapshots.engine=cold', 'storage.manifestIntervalMs=50']);
+    let node = await site.start('old', ['snapshots.every=1s']);
+    await node.storage.createTopic('orders', { overrides: { archive: { to: 'cold', within: 5000, keepLocal: 0 } } });
+    const archive = async (value) => {
+      await append(node, 'orders', [value]);
+      await expect.poll(() => run(node, 'archive status'), POLL).toMatch(/^orders +5s +nothing$/m);
+    };
+    await archive('a');
+    await nextSnapshot(node);
+    await node.stop();
+    node = await site.start('old');
+    await archive('b');
+    // the real run would write to the lease, to find out that this node is running
+    const beside = await site.run('restore', ...words, '--dry-run', '--data', 'new');
+    expect(beside).toMatchObject({ code: 0, error: '' });
+    expect(beside.out.includes('did not check whether the old cluster is still running')).toBe(mode === 'takeover');
+    await node.stop();
+
+    const { code, text, report } = await previewAndRestore(site, [...words, '--data', 'new'], store.bucket);
+    expect(code).toBe(0);
+    expect(text).toMatch(new RegExp(`^orders +0 +0-${kept - 1} +${kept}-\\d+ +\\d+$`, 'm'));
+    expect(text.includes('Took over cold')).toBe(mode === 'takeover');
+    const restored = await site.start('new');
+    await append(restored, 'orders', ['c']);
+    const { next } = report.shards.find(({ topic }) => topic === 'orders');
+    expect(await recordsOf(restored, 'orders')).toEqual([...['0 a', '1 b'].slice(0, kept), `${next} c`]);
+  }),
+);
+
+test('a dry run shows that a restore by name leaves no gap', async () => {
+  const { site } = await siteWithSnapshot();
+  expect((await previewAndRestore(site, ['one', '--data', 'new'])).text).toMatch(/^orders +0 +0-1 +none +2$/m);
+});
+
+test.each([
+  ['refuses', [], 'SNAPSHOT_DAMAGED'],
+  ['lists the loss in', ['--accept-loss'], ''],
+])('a dry run %s a damaged snapshot, and leaves no damage mark', async (_, words, error) => {
+  const { site, node } = await siteWithSnapshot();
+  for (const file of await site.files(node)) if ((await readFile(file)).includes('second')) await rm(file);
+  const result = await previewAndRestore(site, ['one', ...words, '--data', 'new']);
+  expect(result).toMatchObject({ code: error ? 1 : 0, error: expect.stringContaining(error) });
+  expect(/^orders +0 +0-1 +the snapshot's copy is damaged/m.test(result.text)).toBe(error === '');
+});
+
+test.each([
+  ['a node', 'old', 'DATA_NOT_EMPTY'],
+  ['a finished restore', 'restored', 'DATA_NOT_EMPTY'],
+  ['other files', 'foreign', 'DATA_FOREIGN'],
+])('a dry run refuses the directory of %s, as the real one does', async (_, data, error) => {
+  const { site } = await siteWithSnapshot();
+  await site.run('restore', 'one', '--data', 'restored');
+  await mkdir(join(site.cwd, 'foreign'));
+  await writeFile(join(site.cwd, 'foreign', 'notes'), '');
+  expect((await previewAndRestore(site, ['one', '--data', data])).error).toContain(error);
+});
