@@ -61,7 +61,8 @@ export function skipsFor(procedure: Procedure, { times = 1, ms = 0 }: LostHistor
       schemaIds: restore.schemaIds + Math.round(ms / 1000),
     },
     rewind: { ...none, epochs: restore.epochs, producerIds: restore.producerIds },
-    takeover: lostCommits,
+    // no store shows the producer ids, so it must not land where a recovery after the backup has
+    takeover: { ...lostCommits, producerIds: times * 13 * 10 ** 8 },
     recover: lostCommits,
     // Meta is complete, so the gap ends at the offset that the shard had reserved
     disk: none,
