@@ -32,12 +32,7 @@ import { type ManifestRow, manifestKey, manifestRowCodec } from './manifest-row.
 import { type MissingRange, missingRanges } from './missing-ranges.ts';
 import { manifestNumbers } from './open-archive.ts';
 import { hidePartialTransactions, withHiddenTransactions } from './partial-transactions.ts';
-import {
-  RESTORE_MARKER_KEY,
-  type RestoreMarker,
-  restoreMarkerCodec,
-  restoreUnfinishedError,
-} from './restore-marker.ts';
+import { putRestoreMarker, RESTORE_MARKER_KEY, readRestoreMarker } from './restore-marker.ts';
 import { restoredChain } from './restored-chain.ts';
 import { SegmentScanner } from './segment-scanner.ts';
 import { compareObjects, type OrphanObject } from './verify.ts';
@@ -140,8 +135,7 @@ const INCLUDED_DIGEST = 'included';
 
 /** Throws if a restore from an archive was started but not finished. @throws RESTORE_UNFINISHED */
 export async function refuseHalfRestored(meta: Meta): Promise<void> {
-  const found = await meta.get(RESTORE_MARKER_KEY);
-  if (found !== undefined) throw restoreUnfinishedError(restoreMarkerCodec.decode(found.value, found.key));
+  await readRestoreMarker(meta);
 }
 
 /** @throws TOPIC_EXISTS, INSTANCE_CHANGED, RESTORE_UNFINISHED, IO_ERROR, CORRUPT */
@@ -220,28 +214,17 @@ function tiersOf({ reader, manifest, instance, otherTiers = [] }: RestoreOptions
 
 /** @returns whether this resumes an earlier attempt at the same restore. */
 async function begin(options: RestoreOptions): Promise<boolean> {
-  const { meta, random, manifest, instance, reader } = options;
+  const { meta, manifest, instance, reader } = options;
   const { number } = manifest.additions ?? manifest;
-  const marker: RestoreMarker = { cluster: reader.cluster, manifest: number, instance };
-  const found = await meta.get(RESTORE_MARKER_KEY);
-  if (found !== undefined) {
-    const before = restoreMarkerCodec.decode(found.value, found.key);
-    if (before.cluster !== marker.cluster || before.manifest !== marker.manifest || before.instance !== instance)
-      throw restoreUnfinishedError(before);
-    return true;
-  }
+  const marker = { cluster: reader.cluster, manifest: number, instance };
+  if ((await readRestoreMarker(meta, marker)).marker !== undefined) return true;
   const isRepeated = await wasIncluded(options);
   for (const { name } of tiersOf(options).flatMap((tier) => tier.manifest.topics))
     if (!isRepeated && (await meta.get(topicKey(name))) !== undefined)
       throw new StorageError('TOPIC_EXISTS', `topic ${name} already exists`, {
         hint: 'Restore into a new data directory, specified with --data',
       });
-  const result = await meta.commit({
-    id: random.uuid(),
-    guards: [{ key: RESTORE_MARKER_KEY, revision: 0 }],
-    puts: [{ key: RESTORE_MARKER_KEY, value: restoreMarkerCodec.encode(marker) }],
-  });
-  if (!result.ok)
+  if (!(await putRestoreMarker(options, marker, 0)).ok)
     throw new StorageError('META_GUARD_FAILED', 'another restore has begun', { where: RESTORE_MARKER_KEY });
   return isRepeated;
 }
@@ -265,19 +248,22 @@ async function adoptTier(options: RestoreOptions): Promise<AdoptedTier> {
   const { meta, reader, manifest, instance } = options;
   // take over the store before listing it, so that its former cluster can no longer delete anything
   await reader.adopt(metaOfInstance(meta, instance), []);
-  const { strays, missing } = compareObjects(reader, manifest);
   const toDiscard: OrphanObject[] = [];
-  for await (const object of strays) {
+  const lost = await findLostSegments(options, (object) => {
     options.stray?.(object);
     if (options.erasesUnlisted === true && reader.discard !== undefined) toDiscard.push(object);
-  }
-  const lost = await findLostSegments(options, missing);
+  });
   const incarnation = await adoptAll(options, ({ id }) => !lost.has(id));
   return { reader, manifest, instance, incarnation, lost, toDiscard };
 }
 
-/** A listing may lag, so an object in `missing` counts as lost only if it cannot be opened either. */
-export async function findLostSegments({ reader, manifest }: Tier, missing: ReadonlySet<string>): Promise<Set<string>> {
+/** A listing may lag, so an object that it lacks counts as lost only if it cannot be opened either. */
+export async function findLostSegments(
+  { reader, manifest }: Tier,
+  stray: RestoreOptions['stray'],
+): Promise<Set<string>> {
+  const { strays, missing } = compareObjects(reader, manifest);
+  for await (const object of strays) stray?.(object);
   const unlisted = segmentsIn(manifest).filter(({ place }) => missing.has(reader.objectOf(place)));
   const gone = new Set<string>();
   const probe = async ({ id, place }: ArchivedSegment): Promise<void> => {

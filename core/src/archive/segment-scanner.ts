@@ -2,6 +2,7 @@ import { forEachBatch } from '../batch/check.ts';
 import type { BatchHeader } from '../batch/header.ts';
 import type { ArchiveReader } from '../engine.ts';
 import { isStorageError } from '../runtime/errors.ts';
+import { withReader } from '../shard/read/with-reader.ts';
 import { ShardState } from '../shard/state/shard-state.ts';
 import type { ArchivedSegment } from './manifest.ts';
 import { archivedBatches } from './read-segments.ts';
@@ -37,12 +38,8 @@ export class SegmentScanner {
   /** Whether the shard still remembered a Kafka transaction when the segment began. */
   followsTransactions(segment: ArchivedSegment): Promise<boolean> {
     return this.#unlessUnreadable(segment, async (reader) => {
-      const opened = await reader.openReader(segment.place);
-      try {
-        return ShardState.decode(await opened.state(), segment.id).producers.encodeEndedTransactions().length > 0;
-      } finally {
-        await opened.close();
-      }
+      const state = await withReader(reader.openReader(segment.place), (opened) => opened.state());
+      return ShardState.decode(state, segment.id).producers.encodeEndedTransactions().length > 0;
     });
   }
 

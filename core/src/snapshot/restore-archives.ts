@@ -8,7 +8,7 @@ import { type MissingRange, missingRanges } from '../archive/missing-ranges.ts';
 import { checkSegment } from '../archive/read-segments.ts';
 import { findLostSegments, putManifestRow } from '../archive/restore.ts';
 import { toSealedRow } from '../archive/restored-chain.ts';
-import { compareObjects, type OrphanObject } from '../archive/verify.ts';
+import type { OrphanObject } from '../archive/verify.ts';
 import { NEW_HEAD, type SegmentRow } from '../chain/chain.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta } from '../meta/port.ts';
@@ -81,11 +81,8 @@ export class RestoreArchives {
 
   static async read(clock: Clock, mode: Continuation): Promise<RestoreArchives> {
     const archives = new RestoreArchives(await withAppendedSegments(mode.tiers, clock), mode);
-    for (const tier of archives.tiers) {
-      const { strays, missing } = compareObjects(tier.reader, tier.manifest);
-      for await (const object of strays) mode.stray?.(object);
-      for (const id of await findLostSegments(tier, missing)) archives.#lost.add(id);
-    }
+    for (const tier of archives.tiers)
+      for (const id of await findLostSegments(tier, mode.stray)) archives.#lost.add(id);
     await archives.#join();
     return archives;
   }

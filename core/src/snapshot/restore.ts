@@ -8,7 +8,12 @@
 
 import { readSchemas } from '../archive/archived-schemas.ts';
 import { type RestoredShard, reportOf } from '../archive/restore.ts';
-import { RESTORE_MARKER_KEY, restoreMarkerCodec, restoreUnfinishedError } from '../archive/restore-marker.ts';
+import {
+  putRestoreMarker,
+  RESTORE_MARKER_KEY,
+  readRestoreMarker,
+  restoreUnfinishedError,
+} from '../archive/restore-marker.ts';
 import { PRESENCE_TOPIC } from '../broker/internal-names.ts';
 import { liveKey, segmentIdPrefix } from '../chain/chain.ts';
 import type { EngineInstance } from '../engine/instance.ts';
@@ -166,28 +171,20 @@ interface RestoreAttempt {
 }
 
 async function begin(options: RestoreSnapshotOptions, archives: RestoreArchives): Promise<RestoreAttempt> {
-  const { meta, random, manifest } = options;
+  const { meta, manifest } = options;
   const { adopted } = archives;
   const instance = adopted.length > 0 && options.continuation?.isLatest ? `${adopted} (latest)` : adopted.join();
   const own = { cluster: manifest.cluster, manifest: manifest.takenAt, instance, snapshot: manifest.name };
-  const found = await meta.get(RESTORE_MARKER_KEY);
-  const before = found && restoreMarkerCodec.decode(found.value, found.key);
+  const { marker: before, revision: found } = await readRestoreMarker(meta, own);
   if (before === undefined && (await meta.list({ prefix: '', limit: 1 })).entries.length > 0)
     throw notEmpty('metadata already exists', 'Specify a new data directory with --data; with etcd also a new prefix');
-  if (
-    before !== undefined &&
-    (before.cluster !== own.cluster || before.manifest !== own.manifest || before.instance !== instance)
-  )
-    throw restoreUnfinishedError(before);
   const { tries = 0, instances = adopted } = before ?? {};
   const writeMarker = async (now: readonly string[], revision: number): Promise<number> => {
-    const value = restoreMarkerCodec.encode({ ...own, tries: tries + 1, instances: now });
-    const guards = [{ key: RESTORE_MARKER_KEY, revision }];
-    const result = await meta.commit({ id: random.uuid(), guards, puts: [{ key: RESTORE_MARKER_KEY, value }] });
+    const result = await putRestoreMarker(options, { ...own, tries: tries + 1, instances: now }, revision);
     if (!result.ok) throw restoreUnfinishedError(own);
     return result.revision;
   };
-  const revision = await writeMarker(instances, found?.revision ?? 0);
+  const revision = await writeMarker(instances, found);
   await archives.takeOver(options);
   const engines = await options.openEngines(instances);
   // the old cluster's segments would have the same ids as the restored ones
