@@ -83,6 +83,20 @@ test.each([
   }),
 );
 
+test('a dry run refuses a takeover whose archive is not configured, as the real one does', () =>
+  withStore(async (store) => {
+    const cold = `engines.cold=${JSON.stringify({ ...connectionTo(store), bucket: 'archive' })}`;
+    const site = await Site.open();
+    const node = await site.start('old', [cold]);
+    await node.storage.createTopic('orders', { overrides: { engine: 'cold' } });
+    await append(node, 'orders', ['a']);
+    await site.create(node, 'one');
+    await node.stop();
+    const { code, error, text } = await previewAndRestore(site, [...TAKEOVER, '--data', 'new'], store.bucket);
+    expect({ code, error }).toEqual({ code: 1, error: expect.stringContaining('SEGMENT_LOST') });
+    expect(text).toContain('Could not tell what cold holds');
+  }));
+
 test('a dry run shows that a restore by name leaves no gap', async () => {
   const { site } = await siteWithSnapshot();
   expect((await previewAndRestore(site, ['one', '--data', 'new'])).text).toMatch(/^orders +0 +0-1 +none +2$/m);
