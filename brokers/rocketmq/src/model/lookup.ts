@@ -13,9 +13,8 @@ import {
   type ShardOffsets,
   type StoredRecord,
 } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { KeyedLock, settlesWithin } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
-import { OrderedCalls } from './appends.ts';
 import { clamp, type ModelDependencies } from './dependencies.ts';
 import type { KeyIndex } from './key-index.ts';
 import { TIME_SLICE_MS } from './map-paced.ts';
@@ -63,7 +62,7 @@ interface SearchedQueue {
 export class Lookup {
   readonly #parts: ModelDependencies;
   /** A user's lookups run one at a time. */
-  readonly #order = new OrderedCalls();
+  readonly #turns = new KeyedLock();
 
   constructor(parts: ModelDependencies) {
     this.#parts = parts;
@@ -74,9 +73,7 @@ export class Lookup {
     const topic = topics.require(caller, 'read', request.topic);
     callers.requireQuota(caller, 'bytesOut');
     const search = new Search(ctx.clock, keys, request);
-    const { ahead, pass } = this.#order.join(caller.principal.name);
-    await ahead;
-    const isComplete = await search.run(ctx.storage.shards(topic)).finally(pass);
+    const isComplete = await this.#turns.run(caller.principal.name, () => search.run(ctx.storage.shards(topic)));
     // the permission may have been revoked during the search
     callers.requireTopic(caller, 'read', request.topic);
     const { found, foundBytes } = search;

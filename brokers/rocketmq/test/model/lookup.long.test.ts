@@ -43,3 +43,17 @@ test('a lookup finds a message behind more than 64 MiB that were written without
   expect(offsetsOf(await find('id-0', { by: 'id' }))).toEqual([0]);
   expect(await find('all')).toHaveLength(8);
 });
+
+test("a topic that is deleted while a lookup waits for its turn does not block the user's later lookups", async () => {
+  const { model, caller, storage } = await openTestNode();
+  for (const name of ['gone', 'kept']) await model.setTopic(caller, name, 1);
+  const find = (topic) => model.lookUp(caller, { topic, by: 'key', value: 'k', from: 0, to: 1e15, max: 1 });
+  const shard = storage.shard(storage.topic('kept'), 0);
+  const gate = Promise.withResolvers();
+  const offsets = shard.offsets.bind(shard);
+  shard.offsets = () => gate.promise.then(offsets);
+  const lookups = Promise.allSettled([find('kept'), find('gone'), find('kept')]);
+  await storage.deleteTopic('gone');
+  gate.resolve();
+  expect((await lookups).map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled']);
+}, 10_000);
