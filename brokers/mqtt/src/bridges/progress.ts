@@ -3,14 +3,6 @@ const STALLED_AFTER = 30;
 /** Refusals that are further apart than this many checks are unrelated. */
 const REFUSAL_MEMORY = 300;
 
-export interface Observation {
-  /** Counters of messages. */
-  readonly forwarded: number;
-  readonly refused: number;
-  /** Whether a message waits to be passed on. */
-  readonly isWaiting: boolean;
-}
-
 /** Detects that one direction of a bridge passes nothing on, because its messages wait or are all refused. */
 export class Progress {
   #forwarded = 0;
@@ -25,7 +17,8 @@ export class Progress {
     return Math.max(this.#waited, last - first) >= STALLED_AFTER;
   }
 
-  check({ forwarded, refused, isWaiting }: Observation): void {
+  /** `forwarded` and `refused` are counters of messages. `isWaiting`: a message waits to be passed on. */
+  check(forwarded: number, refused: number, isWaiting: boolean): void {
     const now = ++this.#checks;
     const hasProgressed = forwarded > this.#forwarded;
     this.#waited = isWaiting && !hasProgressed ? this.#waited + 1 : 0;

@@ -37,6 +37,8 @@ export interface RelayOptions extends Omit<HoldOptions, 'signal' | 'local' | 're
   readonly outgoing: Outgoing;
   /** Of the latest incoming QoS 2 message with each packet id. */
   readonly checksums: Map<number, number>;
+  /** The previous attempt got no CONNACK, which may have announced a new session. */
+  readonly mayBeNewSession: boolean;
 }
 
 interface Ends {
@@ -70,6 +72,8 @@ export class Relay {
   readonly #retries: HeldRetries;
   /** Packet ids that the relay itself has released in the local session. */
   readonly #released = new Set<number>();
+  /** The open incoming exchanges that the other broker has not resumed, if its session may be a new one. */
+  readonly #unresumed: Set<number>;
   #oldest: { readonly message: OutgoingMessage; readonly since: number } | undefined;
   #isSending = false;
   #timer: { readonly at: number; readonly timer: Timer } | undefined;
@@ -108,6 +112,7 @@ export class Relay {
     // A new session at the other broker never releases the packet ids of its predecessor. It uses them again, and those
     // messages would be taken for duplicates.
     for (const packetId of connack.sessionPresent ? [] : local.session.received) this.#release(packetId);
+    this.#unresumed = new Set(options.mayBeNewSession && connack.sessionPresent ? local.session.received : []);
     local.forwardTo({
       packet: (packet) => this.#fromLocal(packet),
       stored: () => options.counters.forwarded.in.value++,
@@ -160,6 +165,7 @@ export class Relay {
   }
 
   fromRemote(packet: MessagePacket | { readonly type: 'pingresp' }): void {
+    if (packet.type === 'publish' || packet.type === 'pubrel') this.#unresumed.delete(packet.packetId);
     if (packet.type === 'pingresp') this.outgoing.pinged();
     else if (packet.type === 'publish') this.#incoming(packet);
     else if (packet.type === 'puback' || packet.type === 'pubrec')
@@ -174,6 +180,8 @@ export class Relay {
     this.#isSending = false;
     this.#timer?.timer.cancel();
     this.#queue.close();
+    // a session that had them would have resumed them by the end of the exchange of retained messages
+    for (const packetId of this.ledger === undefined ? this.#unresumed : []) this.#release(packetId);
     const cause = reason === REASON.notAuthorized ? 'denied' : 'peer';
     this.ending = this.outgoing.closed(isByPeer ? cause : 'local', this.#options.clock.monotonic());
     if (this.ending.isDenial) this.#retries.pause();

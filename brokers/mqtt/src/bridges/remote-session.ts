@@ -31,12 +31,10 @@ export interface RemoteSessionOptions extends RelayOptions {
   readonly maxPacketBytes: number;
   /** The subscriptions that the session at the other broker was last known to have. */
   readonly subscribed: Filters;
-  /** Whether the session that the other broker has, if any, is the one with those subscriptions. */
-  readonly isSubscribed: boolean;
+  /** Outlives connections. False from when the other broker begins a new session until that has its subscriptions. */
+  readonly session: { isSubscribed: boolean };
   /** The last connection's {@link RemoteSession.syncedAt}, if it ended only because of a refusal. */
   readonly syncedAt: number | undefined;
-  /** Called when the other broker has begun a new session. */
-  sessionLost(): void;
   /** Called when messages begin to flow, and when more filters are granted. `refused`: those that are not. */
   established(subscribed: Filters, refused: readonly string[]): void;
 }
@@ -121,7 +119,7 @@ export class RemoteSession {
     const { serverKeepAlive = 0 } = connack.properties;
     this.#link.keepAlive(serverKeepAlive * 1000 || settings.keepAliveMs);
     const fail = (why: string): void => this.close(why);
-    if (!connack.sessionPresent) this.#options.sessionLost();
+    if (!connack.sessionPresent) this.#options.session.isSubscribed = false;
     const { signal } = this.#closed;
     this.#relay = new Relay(this.#options, { local: this.#local, remote: this.#link, connack, signal, fail });
     const obsolete = [...this.#options.subscribed.keys()].filter((filter) => !rules.in.filters.has(filter));
@@ -133,9 +131,9 @@ export class RemoteSession {
   }
 
   #subscribe({ sessionPresent }: Connack): void {
-    const { rules, subscribed, isSubscribed, version, established } = this.#options;
+    const { rules, subscribed, session, version, established } = this.#options;
     const isKept = (filter: string): boolean =>
-      sessionPresent && isSubscribed && subscribed.get(filter) === rules.in.filters.get(filter);
+      session.isSubscribed && subscribed.get(filter) === rules.in.filters.get(filter);
     // Retained messages are requested later if they may be known or older than ours. MQTT 3.1.1 always sends them.
     const requested = new Map([...rules.in.filters].filter(([filter]) => version === 5 || !isKept(filter)));
     const twoWay = rules.in.filtersMeeting(rules.out);
@@ -144,6 +142,7 @@ export class RemoteSession {
     );
     const finish = (refused: readonly string[]): void => {
       const granted = this.#granted(refused);
+      session.isSubscribed = true;
       established(granted, refused);
       this.#relay?.start();
       void this.#syncRetained({ subscribed: granted, replayed, sessionPresent }).then(() => this.#resubscribe(refused));

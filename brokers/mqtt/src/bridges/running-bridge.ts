@@ -66,8 +66,7 @@ export class RunningBridge {
   /** Whether the local session has its subscriptions, so that its positions can be measured. */
   #isOpen = false;
   #remote: RemoteSession | undefined;
-  /** False from when the other broker begins a new session until that has its subscriptions. */
-  #isSubscribed = true;
+  readonly #session = { isSubscribed: true };
   #hasRefusedFilters = false;
 
   constructor(options: RunningBridgeOptions) {
@@ -133,6 +132,7 @@ export class RunningBridge {
   async #attempt(): Promise<string> {
     const { ctx, settings, counters, marks } = this.#options;
     const syncedAt = this.#remote?.relay?.ending.isDenial ? this.#remote.syncedAt : undefined;
+    const mayBeNewSession = this.#remote?.relay === undefined;
     this.#remote = undefined;
     // A node that was paused may have been replaced. It must not take the sessions back from its successor.
     const row = await this.#ownRow();
@@ -153,14 +153,14 @@ export class RunningBridge {
       marks: settings.loopDetection ? marks : undefined,
       outgoing: this.#outgoing,
       checksums: this.#checksums,
+      mayBeNewSession,
       held: this.#held,
       holdMs: settings.dropRefusedAfterMs ?? HOLD_MS,
       deadLetters: this.#deadLetters,
       counters,
       subscribed: new Map(row.subscribed),
-      isSubscribed: this.#isSubscribed,
+      session: this.#session,
       syncedAt,
-      sessionLost: () => (this.#isSubscribed = false),
       established: (subscribed, refused) => this.#established(subscribed, refused),
     });
     this.#remote = remote;
@@ -224,7 +224,6 @@ export class RunningBridge {
       logger.info({ address: settings.address }, 'a bridge is connected');
     }
     this.isConnected = true;
-    this.#isSubscribed = true;
     this.#hasRefusedFilters = refused.length > 0;
     if (refused.length > 0) this.#report(`the other broker refused the subscription to ${refused.join(', ')}`);
     const isStored = (row: StoredRow): boolean => JSON.stringify([...subscribed]) === JSON.stringify(row.subscribed);
@@ -279,16 +278,9 @@ export class RunningBridge {
       if (relay.isIgnored(ctx.clock.monotonic()))
         this.#remote?.close('the other broker did not answer a message', true);
       const { forwarded, refused, refusedQos0 } = counters;
-      progress.in.check({
-        forwarded: forwarded.in.value - refusedQos0,
-        refused: refused.in,
-        isWaiting: relay.isStoring || this.#hasRefusedFilters,
-      });
-      progress.out.check({
-        forwarded: forwarded.out.value,
-        refused: refused.out,
-        isWaiting: this.#outgoing.isWaiting || this.held > 0 || this.#backlog.isStuck,
-      });
+      const isWaiting = this.#outgoing.isWaiting || this.held > 0 || this.#backlog.isStuck;
+      progress.in.check(forwarded.in.value - refusedQos0, refused.in, relay.isStoring || this.#hasRefusedFilters);
+      progress.out.check(forwarded.out.value, refused.out, isWaiting);
       if (this.isStalled === (progress.in.isStalled || progress.out.isStalled)) continue;
       this.isStalled = !this.isStalled;
       if (this.isConnected) this.since = ctx.clock.wall();

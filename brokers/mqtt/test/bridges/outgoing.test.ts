@@ -18,11 +18,12 @@ function play(
     limitMs = undefined,
     bytesOf = (_id) => 1,
     isOffered = (_id, _result) => true,
+    closeMs = 0,
   },
 ) {
   const machine = new Outgoing(limitMs);
   const pending = new Map(names.map((topic, at) => [at + 1, { topic, dup: false }]));
-  const result = { delivered: [], dead: [], held: [], pending };
+  const result = { delivered: [], dead: [], held: [], pending, connections: 0 };
   let now = 0;
   for (let connection = 0; connection < connections && pending.size > 0; connection++) {
     const wire = [];
@@ -64,7 +65,9 @@ function play(
         machine.answered({ type: 'puback', packetId, reason }, now);
       }
     }
+    now += closeMs;
     now += machine.closed('peer', now).delayMs ?? 1000;
+    result.connections++;
   }
   return result;
 }
@@ -200,4 +203,48 @@ test('a broker that limits its rate by closing gets at most three connections a 
   expect([delivered.toSorted((a, b) => a - b), dead]).toEqual([ids(10), []]);
   const late = attempts.filter((at) => at > 21_000);
   expect(late.length / ((late.at(-1) - late[0]) / 1000)).toBeLessThanOrEqual(3);
+});
+
+test('after a limit was lowered while connected, the size is blamed and not the name', () => {
+  const result = play([...Array(10).fill('a'), ...Array(200).fill('b')], {
+    answer: (id) => (id > 1 && id < 10 ? 'close' : 0),
+    bytesOf: (id) => (id < 10 ? 5000 : 10),
+    isOffered: (id, { connections }) => id <= 10 + connections,
+    closeMs: 10,
+  });
+  expect([result.dead, result.held]).toEqual([ids(9).slice(1), []]);
+});
+
+test('oversized messages with many names are given up one after another, and delay another name only briefly', () => {
+  const [closings, passes] = [[], []];
+  const answer = (id, _, now) => {
+    (id <= 40 ? closings : passes).push(now);
+    return id <= 40 ? 'close' : 0;
+  };
+  const result = play([...ids(40).map(String), ...Array(300).fill('small')], {
+    answer,
+    bytesOf: (id) => (id <= 40 ? 5000 : 10),
+    // one at a time, as from a steady publisher
+    isOffered: (id, { connections }) => id <= 40 + connections,
+    closeMs: 10,
+  });
+  expect(result.dead).toEqual(ids(40));
+  expect(passes[0]).toBeLessThan(3000);
+  expect(closings.at(-1)).toBeLessThan(20_000);
+});
+
+test('a size is no longer blamed once the link has failed by itself', () => {
+  let [idleAt, failures] = [undefined, 0];
+  const result = play(['a', 'a', ...Array(60).fill('b')], {
+    answer: (id) => (id === 1 || (id === 2 && failures++ < 8) ? 'close' : 0),
+    bytesOf: (id) => (id <= 2 ? 5000 : 10),
+    // the first connection after the verdict has nothing to send, and ends
+    isOffered: (id, { dead, connections }) => {
+      if (dead.length === 0) return id !== 2 && id <= 2 + connections;
+      idleAt ??= connections;
+      return connections > idleAt && id <= 2 + connections;
+    },
+    closeMs: 10,
+  });
+  expect([result.dead, result.pending.size]).toEqual([[1], 0]);
 });

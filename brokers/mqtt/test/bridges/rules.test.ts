@@ -82,7 +82,10 @@ test.each([
   ['has every message refused', (at) => ({ refused: at >> 4 }), true],
 ])('whether a direction that %s is stalled', (_, observe, isStalled) => {
   const progress = new Progress();
-  for (let at = 0; at < 100; at++) progress.check({ forwarded: 0, refused: 0, isWaiting: false, ...observe(at) });
+  for (let at = 0; at < 100; at++) {
+    const { forwarded = 0, refused = 0, isWaiting = false } = observe(at);
+    progress.check(forwarded, refused, isWaiting);
+  }
   expect(progress.isStalled).toBe(isStalled);
 });
 

@@ -45,6 +45,29 @@ test('QoS 2 messages that passed unanswered are not repeated when their name is 
   await closeWorlds();
 });
 
+test('an incoming message is not taken for one of a session that was lost with its CONNACK', async () => {
+  const clock = new VirtualClock();
+  peer = new SimulatedPeer(clock);
+  const site = await openSite(clock, new SeededRandom(1), 4);
+  await site.until(() => peer.isSubscribed);
+  await clock.advance(5000);
+  // the exchange stays open, because the link breaks after the PUBREC
+  peer.cuts = () => peer.outbox[0]?.isReceived === true;
+  peer.publish('in/a', 'ON', 2);
+  await clock.advance(50);
+  peer.forgetSession();
+  const { connections } = peer;
+  peer.cuts = () => peer.connections === connections + 1;
+  await site.until(() => peer.isSubscribed);
+  await clock.advance(5000);
+  peer.publish('in/a', 'ON', 2);
+  peer.cut();
+  await site.until(() => peer.outbox.length === 0);
+  expect((await site.values('in')).filter((value) => value === 'ON')).toHaveLength(2);
+  await site.close();
+  await closeWorlds();
+});
+
 async function simulate(seed) {
   const random = new SeededRandom(seed);
   const chance = (share) => random.next() < share;
@@ -68,8 +91,6 @@ async function simulate(seed) {
     ),
   };
   const clock = new VirtualClock();
-  // the jitter of reconnects would make fractions of a millisecond
-  clock.wall = () => Math.floor(VirtualClock.prototype.wall.call(clock));
   peer = new SimulatedPeer(clock);
   const site = await openSite(clock, new SeededRandom(-seed), version);
   const sent = { out: [], in: [] };
@@ -159,6 +180,8 @@ async function simulate(seed) {
 }
 
 async function openSite(clock, random, version) {
+  // the jitter of reconnects would make fractions of a millisecond
+  clock.wall = () => Math.floor(VirtualClock.prototype.wall.call(clock));
   const [world, meta] = [new World(), new MemoryMeta()];
   const topics = ['out', 'in'].map((direction) => ({
     ...bridgeTo('', direction, [`${direction}/#`]).topics[0],

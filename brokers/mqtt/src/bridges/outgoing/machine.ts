@@ -10,8 +10,8 @@ import { REASON } from '../../codec/reason-codes.ts';
 import { FAILURE } from '../../session/session.ts';
 import { EMPTY_PUBLISH } from '../client-codec.ts';
 import { MAX_WINDOW } from '../settings.ts';
-import { isBeingProven, isSuspect, type OutgoingMessage, type Refusal } from './message.ts';
-import { type Ending, Refusals } from './refusals.ts';
+import { isSuspect, type OutgoingMessage, type Refusal } from './message.ts';
+import { type Ending, Refusals, SMALL_BYTES } from './refusals.ts';
 
 /** The first delay before a message is tried again. */
 export const RETRY_MS = 1000;
@@ -160,7 +160,7 @@ export class Outgoing {
     const message = this.#messages.get(packetId);
     if (message?.state !== 'sent') return;
     const isDenied = reason === REASON.notAuthorized;
-    this.refusals.answered(message, isDenied, this.#messages.values(), now);
+    this.refusals.answered(message, reason, this.#messages.values(), now);
     for (const other of isDenied && message.isInDoubt ? this.#line : [])
       other.mustBeResent ||= other.isInDoubt && other.packet.qos === 2 && other.packet.topic === message.packet.topic;
     message.mustBeResent = false;
@@ -170,7 +170,6 @@ export class Outgoing {
     this.#slowWindow++;
     if (reason >= FAILURE) this.#refused(message, reason, now);
     else {
-      this.refusals.accepted(message.packet);
       this.#passed(message);
       message.refusal = undefined;
       this.#end(message, type === 'pubrec' && message.packet.qos === 2);
@@ -241,8 +240,7 @@ export class Outgoing {
    * is conclusive. Otherwise they take turns, so that one that always fails cannot keep the others back.
    */
   #queueDue(now: number): void {
-    const isUrgent = (one: OutgoingMessage): boolean =>
-      isBeingProven(one) || (one.finding === 'closing' && this.refusals.isOvertaken(one));
+    const isUrgent = (one: OutgoingMessage): boolean => this.refusals.isBeingProven(one);
     const rank = (one: OutgoingMessage): number => (isUrgent(one) ? -1 : one.finding ? one.strikes : 0);
     const blocked = new Set<string>();
     let first: OutgoingMessage | undefined;
@@ -263,11 +261,16 @@ export class Outgoing {
     // held messages are older than the others with their name, although they join the line later
     const keyOf = ({ isHeld, packet }: OutgoingMessage): string => `${isHeld} ${packet.topic}`;
     let blocked: Set<string> | undefined;
+    // those as large as a suspect wait for its finding, so that each does not end connections meanwhile
+    let maxBytes = Infinity;
     for (const message of this.#line) {
       const { state, packet } = message;
-      if (this.refusals.isTest(message, now)) return message;
+      if (this.refusals.mayOvertake(message, now)) return message;
       if (packet.qos > 0 && blocked?.has(keyOf(message))) continue;
-      if (blocksName(message) || this.#waitsForHeld(message, port))
+      const { length } = packet.payload;
+      const isTooLarge = length >= maxBytes && packet.qos > 0 && !isSuspect(message);
+      if (blocksName(message) && !message.finding && length > SMALL_BYTES) maxBytes = Math.min(maxBytes, length);
+      if (isTooLarge || blocksName(message) || this.#waitsForHeld(message, port))
         blocked = (blocked ?? new Set()).add(keyOf(message));
       else if (state === 'retrying') continue;
       else if (!port.hasRefusals || !this.#lacksPermit(packet, now)) return message;
@@ -292,13 +295,11 @@ export class Outgoing {
     return [...this.#inFlight].some(({ state, packet }) => state === 'sent' && packet.topic === topic);
   }
 
-  /** A message that may have ended a connection goes alone, so that the next end can be attributed. */
   #maySend(message: OutgoingMessage, port: OutgoingPort): boolean {
-    const goesAlone = (one: OutgoingMessage): boolean => one.strikes > 0 || this.refusals.isTest(one);
-    const { oldest } = this;
+    const { oldest, refusals } = this;
     if (oldest !== undefined) {
-      const hasRoom = this.#inFlight.size < Math.min(port.window, this.#slowWindow) && !goesAlone(message);
-      return !goesAlone(oldest) && (message.packet.qos === 0 || hasRoom);
+      const hasRoom = this.#inFlight.size < Math.min(port.window, this.#slowWindow) && !refusals.goesAlone(message);
+      return !refusals.goesAlone(oldest) && (message.packet.qos === 0 || hasRoom);
     }
     if (!isSuspect(message)) return true;
     for (let left = this.#proof === undefined ? PINGS : 0; left > 0; left--) port.ping();

@@ -61,7 +61,3 @@ export function textOf(refusal: Refusal): string {
 export function isSuspect({ strikes }: OutgoingMessage): boolean {
   return strikes > 1;
 }
-
-export function isBeingProven({ finding, proofs }: OutgoingMessage): boolean {
-  return finding === 'closing' && proofs > 0;
-}

@@ -1,21 +1,15 @@
 import { lruSet } from '@robustmq/broker-common/internal';
 import type { Publish } from '../../codec/packet/publish.ts';
 import { REASON } from '../../codec/reason-codes.ts';
+import { FAILURE } from '../../session/session.ts';
 import { MAX_WINDOW } from '../settings.ts';
-import {
-  isBeingProven,
-  isSuspect,
-  type NameAnswer,
-  type OutgoingMessage,
-  type Refusal,
-  type Verdict,
-} from './message.ts';
+import { isSuspect, type NameAnswer, type OutgoingMessage, type Refusal, type Verdict } from './message.ts';
 
 /**
  * The strikes after which a message, and not the link, is taken to end connections. It is `known` if others pass while
  * it fails, and one with its name or size was blamed. A link is `doubtful` if a message passed at its third attempt.
  */
-const STRIKES = { usual: 16, known: 3, doubtful: 128 };
+const STRIKES = { usual: 16, known: 5, doubtful: 128 };
 /** The delay before the next attempt at a suspect. On a doubtful link time may help, as it does under a rate limit. */
 const QUICK_MS = { usual: 50, doubtful: 400 };
 /** With more suspects than this, the other broker probably fails on everything, and needs no quick reconnects. */
@@ -26,14 +20,13 @@ const BLAME_MS = 2000;
 const MAX_EXPOSURE_MS = 60_000;
 /** A message may test an earlier one only this soon after its strike. Later, the other broker may have recovered. */
 const TEST_WITHIN_MS = 30_000;
-const SMALL_BYTES = 255; // no broker's size limit is this low
-/** How long a link stays doubtful, and a size stays blamed while no connection ends. */
+export const SMALL_BYTES = 255; // no broker's size limit is this low
 const DOUBT_MS = 600_000;
 /** The strikes that it takes to blame a message, once another has shown that the other broker works. */
 const PROOFS = 3;
 /** This many waiting messages threaten to fill the window. */
 const CROWD = MAX_WINDOW / 2;
-/** How long a crowd of one name may hold back the others, and how long messages of QoS 0 are raised to QoS 1. */
+/** How long a crowd of one name may hold back the others, a size stays blamed, and QoS 0 is raised to QoS 1. */
 const NAME_TIMEOUT_MS = 60_000;
 const ABOUT_PAYLOAD: readonly Refusal[] = [REASON.payloadFormatInvalid, REASON.packetTooLarge];
 const ABOUT_NAME: readonly Refusal[] = [REASON.topicNameInvalid, REASON.retainNotSupported, REASON.qosNotSupported];
@@ -59,7 +52,7 @@ export class Refusals {
   readonly #limitMs: number | undefined;
   /** The number of blamed messages of each name, since the other broker last accepted one of it. */
   readonly #names = new Map<string, number>();
-  /** The largest payload that was accepted since the link last failed, and the smallest larger one that was blamed. */
+  /** The largest payload that was accepted since the latest first strike, and the smallest that was blamed. */
   readonly #bytes = { accepted: SMALL_BYTES, blamed: Infinity };
   #doubtsLinkUntil = -Infinity;
   #struckAt = -Infinity;
@@ -76,12 +69,11 @@ export class Refusals {
     this.#limitMs = limitMs;
   }
 
-  answered(message: OutgoingMessage, isDenied: boolean, all: Iterable<OutgoingMessage>, now: number): void {
+  answered(message: OutgoingMessage, reason: number, all: Iterable<OutgoingMessage>, now: number): void {
+    const [{ topic, payload }, isDenied] = [message.packet, reason === REASON.notAuthorized];
     this.#denial = isDenied ? { at: now, isRetry: message.isHeld || message.mustBeResent === true } : undefined;
     if (message.strikes > 0) this.#acquit(all, now);
-  }
-
-  accepted({ topic, payload }: Publish): void {
+    if (reason >= FAILURE) return;
     this.#accepted++;
     this.#bytes.accepted = Math.max(this.#bytes.accepted, payload.length);
     if (payload.length >= this.#bytes.blamed) this.#bytes.blamed = Infinity;
@@ -115,15 +107,20 @@ export class Refusals {
     if (verdict === 'dead-letter') return { hasProgressed: true, delayMs: QUICK_MS.usual, suspect };
     if (message === test) return { suspect };
     if (message.finding === 'closing' && message.proofs === 0) this.#chooseTest(suspect.topic, line, now);
-    const hasProgressed = before === undefined || isBeingProven(message);
-    const isQuick = hasProgressed && isSuspect(message) && all.filter(isSuspect).length <= MAX_QUICK_SUSPECTS;
+    const hasProgressed = before === undefined || this.isBeingProven(message);
+    const isLikely = isSuspect(message) || this.#isTooLarge(suspect);
+    const isQuick = hasProgressed && isLikely && all.filter(isSuspect).length <= MAX_QUICK_SUSPECTS;
     const quickMs = QUICK_MS[now < this.#doubtsLinkUntil ? 'doubtful' : 'usual'];
     return { hasProgressed, delayMs: isQuick || this.#test !== undefined ? quickMs : undefined, suspect };
   }
 
-  /** With `now`, only while it may overtake. */
-  isTest(message: OutgoingMessage, now = 0): boolean {
+  mayOvertake(message: OutgoingMessage, now: number): boolean {
     return message === this.#test?.message && now < this.#test.until;
+  }
+
+  /** A message that may end the connection is sent alone, so that the end can be attributed. */
+  goesAlone(message: OutgoingMessage): boolean {
+    return message.strikes > 0 || message === this.#test?.message || this.#isTooLarge(message.packet);
   }
 
   aboutName({ state, refusal, packet }: OutgoingMessage): NameAnswer {
@@ -133,8 +130,12 @@ export class Refusals {
     return isClosing && !this.#isTooLarge(packet) ? 'closed' : 'accepted';
   }
 
+  isBeingProven(message: OutgoingMessage): boolean {
+    return message.finding === 'closing' && (message.proofs > 0 || this.#isOvertaken(message));
+  }
+
   /** Whether another message was accepted since this one was last refused. */
-  isOvertaken({ refusal }: OutgoingMessage): boolean {
+  #isOvertaken({ refusal }: OutgoingMessage): boolean {
     return refusal !== undefined && refusal.accepted < this.#accepted;
   }
 
@@ -159,7 +160,7 @@ export class Refusals {
 
   /** The link has failed by itself, or the other broker has recovered, so the strikes so far prove nothing. */
   #acquit(all: Iterable<OutgoingMessage>, now: number): void {
-    this.#bytes.accepted = SMALL_BYTES;
+    this.#bytes.blamed = Infinity;
     for (const message of all) {
       if (message.refusal?.answer !== 'closed' || message.refusal.verdict !== 'retry') continue;
       if (message.strikes > 1 && message.state === 'sent') this.#doubtsLinkUntil = now + DOUBT_MS;
@@ -175,11 +176,12 @@ export class Refusals {
 
   #strike(message: OutgoingMessage, now: number): void {
     const { topic, payload } = message.packet;
-    if (now - this.#struckAt > DOUBT_MS) this.#bytes.blamed = Infinity;
+    if (now - this.#struckAt > NAME_TIMEOUT_MS) this.#bytes.blamed = Infinity;
+    if (message.strikes === 0) this.#bytes.accepted = SMALL_BYTES;
     this.#struckAt = now;
     message.exposureMs = now - message.at > MAX_EXPOSURE_MS ? 0 : now - message.at;
     const isLarge = payload.length > this.#bytes.accepted;
-    if (this.isOvertaken(message) || (message.finding && message.proofs > 0)) message.proofs++;
+    if (this.#isOvertaken(message) || (message.finding && message.proofs > 0)) message.proofs++;
     const isKnown = message.proofs > 0 && (this.#isTooLarge(message.packet) || (!isLarge && this.#names.has(topic)));
     const needed = STRIKES[now < this.#doubtsLinkUntil ? 'doubtful' : isKnown ? 'known' : 'usual'];
     if (++message.strikes < needed || message.finding === 'blamed') return;
@@ -197,7 +199,7 @@ export class Refusals {
     if (answer === REASON.notAuthorized) return 'hold';
     if (answer === 'closed' && finding === undefined) return 'retry';
     if (this.#limitMs !== undefined && forMs >= this.#limitMs) return 'dead-letter';
-    const [isLate, isOvertaken] = [forMs >= NAME_TIMEOUT_MS, this.isOvertaken(message)];
+    const [isLate, isOvertaken] = [forMs >= NAME_TIMEOUT_MS, this.#isOvertaken(message)];
     if (answer === 'closed') {
       const ofName = all.filter((other) => other.packet.topic === topic);
       const large = ofName.filter((other) => this.#isTooLarge(other.packet));
