@@ -6,6 +6,7 @@ import { clientPorts } from '@robustmq/core/internal';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { ACCESS_IMPORT, type AccessImportJson, type AccessImportResultJson, IMPORT_LIMITS } from './access-json.ts';
 
@@ -76,44 +77,34 @@ async function importAccess(
 const text: JsonSchema = { type: 'string', maxLength: IMPORT_LIMITS.characters };
 const filledText: JsonSchema = { ...text, minLength: 1 };
 
-const IMPORT_SCHEMA: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  properties: {
-    users: listOf(['name', 'role'], {
-      name: text,
-      role: { type: 'string', enum: ROLES },
-      password: filledText,
-      passwordHash: {
-        type: 'object',
-        additionalProperties: false,
-        required: ['algorithm', 'salt', 'hash'],
-        properties: {
-          algorithm: { type: 'string', enum: HASH_ALGORITHMS },
-          salt: { ...text, description: 'In base64' },
-          hash: { ...text, description: 'In base64' },
-          iterations: { type: 'integer', description: 'For pbkdf2-sha512 and argon2id' },
-          memoryKiB: { type: 'integer', description: 'For argon2id' },
-          parallelism: { type: 'integer', description: 'For argon2id' },
-        },
-      },
+const IMPORT_SCHEMA = objectSchema([], {
+  users: listOf(['name', 'role'], {
+    name: text,
+    role: { type: 'string', enum: ROLES },
+    password: filledText,
+    passwordHash: objectSchema(['algorithm', 'salt', 'hash'], {
+      algorithm: { type: 'string', enum: HASH_ALGORITHMS },
+      salt: { ...text, description: 'In base64' },
+      hash: { ...text, description: 'In base64' },
+      iterations: { type: 'integer', description: 'For pbkdf2-sha512 and argon2id' },
+      memoryKiB: { type: 'integer', description: 'For argon2id' },
+      parallelism: { type: 'integer', description: 'For argon2id' },
     }),
-    rules: listOf(['effect', 'user', 'host', 'operation', 'resource', 'name'], {
-      effect: { type: 'string', enum: ['allow', 'deny'] },
-      user: filledText,
-      host: filledText,
-      operation: { type: 'string', enum: RULE_OPERATIONS },
-      resource: { type: 'string', enum: RULE_RESOURCES },
-      name: text,
-      mqttOnly: { type: 'boolean' },
-    }),
-    overwrite: { type: 'boolean', description: 'Replace users that differ, except admins, and restore deleted ones' },
-    narrow: { type: 'boolean', description: 'Let MQTT-only rules replace the same rules without that limit' },
-    validateOnly: { type: 'boolean' },
-  },
-};
+  }),
+  rules: listOf(['effect', 'user', 'host', 'operation', 'resource', 'name'], {
+    effect: { type: 'string', enum: ['allow', 'deny'] },
+    user: filledText,
+    host: filledText,
+    operation: { type: 'string', enum: RULE_OPERATIONS },
+    resource: { type: 'string', enum: RULE_RESOURCES },
+    name: text,
+    mqttOnly: { type: 'boolean' },
+  }),
+  overwrite: { type: 'boolean', description: 'Replace users that differ, except admins, and restore deleted ones' },
+  narrow: { type: 'boolean', description: 'Let MQTT-only rules replace the same rules without that limit' },
+  validateOnly: { type: 'boolean' },
+});
 
 function listOf(required: readonly string[], properties: Readonly<Record<string, JsonSchema>>): JsonSchema {
-  const items = { type: 'object', additionalProperties: false, required, properties };
-  return { type: 'array', maxItems: IMPORT_LIMITS.items, items };
+  return { type: 'array', maxItems: IMPORT_LIMITS.items, items: objectSchema(required, properties) };
 }

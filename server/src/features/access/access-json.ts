@@ -1,7 +1,9 @@
 /** Users and rules as the Admin API represents them. */
+
 import type { ImportedUser, ImportOptions, Rule, UserImportResult } from '@robustmq/broker-common';
 import type { JsonSchema, Quota, Role } from '@robustmq/core';
 import { ROLES } from '@robustmq/core/internal/cli';
+import { objectSchema } from '../../admin/object-schema.ts';
 
 export const USERS: string = '/api/v1/users';
 export const RULES: string = '/api/v1/rules';
@@ -19,29 +21,21 @@ export const QUOTAS: string = '/api/v1/quotas';
 const rate: JsonSchema = { type: 'number', exclusiveMinimum: 0 };
 const name: JsonSchema = { type: 'string', minLength: 1, maxLength: 1000 };
 
-export const SET_QUOTA: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  properties: {
-    user: name,
-    clientId: name,
-    protocol: name,
-    bytesIn: rate,
-    bytesOut: rate,
-    messagesIn: rate,
-    messagesOut: rate,
-  },
-};
+export const SET_QUOTA: JsonSchema = objectSchema([], {
+  user: name,
+  clientId: name,
+  protocol: name,
+  bytesIn: rate,
+  bytesOut: rate,
+  messagesIn: rate,
+  messagesOut: rate,
+});
 
-export const SET_USER: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  properties: {
-    role: { type: 'string', enum: ROLES },
-    password: { type: 'string', minLength: 1, maxLength: 1024 },
-    exists: { type: 'boolean', description: 'false: fail if the user exists; true: fail if it does not' },
-  },
-};
+export const SET_USER: JsonSchema = objectSchema([], {
+  role: { type: 'string', enum: ROLES },
+  password: { type: 'string', minLength: 1, maxLength: 1024 },
+  exists: { type: 'boolean', description: 'false: fail if the user exists; true: fail if it does not' },
+});
 
 export interface UserJson {
   readonly name: string;

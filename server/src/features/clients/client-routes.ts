@@ -1,8 +1,9 @@
 import { FirstKeys } from '@robustmq/broker-common/internal';
-import { type ConnectedClient, type JsonSchema, Pace, type SessionQuery } from '@robustmq/core';
+import { type ConnectedClient, Pace, type SessionQuery } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { CLIENTS } from '../../admin/paths.ts';
 import { parseLimit } from '../../admin/query.ts';
@@ -15,12 +16,7 @@ interface ClientQuery extends SessionQuery {
 }
 
 const MAX_CLIENTS = 10_000;
-const DISCONNECT: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  required: ['clientId'],
-  properties: { clientId: { type: 'string', maxLength: 65_535 } },
-};
+const DISCONNECT = objectSchema(['clientId'], { clientId: { type: 'string', maxLength: 65_535 } });
 
 export interface ClientsJson {
   /** There are more results than the requested limit. */

@@ -1,10 +1,11 @@
-import { type ClusterOperator, type ClusterStatus, type JsonSchema, RobustError, StorageError } from '@robustmq/core';
+import { type ClusterOperator, type ClusterStatus, RobustError, StorageError } from '@robustmq/core';
 import type { MemberStatus } from '@robustmq/meta';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
 import { visibleReport, withoutHiddenTopics } from '../../admin/hidden-topics.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { CLUSTER } from '../../admin/paths.ts';
 import { SharedResult } from '../../admin/shared-result.ts';
@@ -27,42 +28,23 @@ export interface ClusterJson extends ClusterStatus {
 export type ClusterSummaryJson = ClusterSummary & Pick<ClusterJson, 'asked' | 'features' | 'meta'>;
 
 /** Request body schemas, used for validation and in the OpenAPI document. */
-const DRAIN_NODE: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  properties: { force: { type: 'boolean' }, decommission: { type: 'boolean' } },
-};
+const DRAIN_NODE = objectSchema([], { force: { type: 'boolean' }, decommission: { type: 'boolean' } });
 
-const REMOVE_NODE: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  required: ['machineIsOff'],
-  // the caller must confirm this explicitly
-  properties: { machineIsOff: { type: 'boolean', enum: [true] }, acceptDataLoss: { type: 'boolean' } },
-};
+/** The caller must confirm `machineIsOff` explicitly. */
+const REMOVE_NODE = objectSchema(['machineIsOff'], {
+  machineIsOff: { type: 'boolean', enum: [true] },
+  acceptDataLoss: { type: 'boolean' },
+});
 
-const MOVE_SHARD: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  required: ['topic', 'shard', 'to'],
-  properties: {
-    topic: { type: 'string' },
-    shard: { type: 'integer', minimum: 0 },
-    to: { type: 'integer', minimum: 1 },
-  },
-};
+const MOVE_SHARD = objectSchema(['topic', 'shard', 'to'], {
+  topic: { type: 'string' },
+  shard: { type: 'integer', minimum: 0 },
+  to: { type: 'integer', minimum: 1 },
+});
 
-const APPLY_RULES: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  properties: { acceptDataLoss: { type: 'boolean' } },
-};
+const APPLY_RULES = objectSchema([], { acceptDataLoss: { type: 'boolean' } });
 
-const TRANSFER_LEADER: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  properties: { to: { type: 'integer', minimum: 1 } },
-};
+const TRANSFER_LEADER = objectSchema([], { to: { type: 'integer', minimum: 1 } });
 
 type ById = { Params: { id: string } };
 

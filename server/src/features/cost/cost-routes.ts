@@ -1,4 +1,4 @@
-import type { JsonSchema, Topic, TopicOverrides, TopicSettings } from '@robustmq/core';
+import type { Topic, TopicOverrides, TopicSettings } from '@robustmq/core';
 import { topicOverrides } from '@robustmq/core/config';
 import { erasureDelayMs } from '@robustmq/core/internal';
 import type { FastifyInstance } from 'fastify';
@@ -6,6 +6,7 @@ import { allow } from '../../admin/allow.ts';
 import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { TOPICS } from '../../admin/paths.ts';
 import { parseCount } from '../../admin/query.ts';
@@ -21,13 +22,12 @@ import { usageRoutes } from './usage-routes.ts';
 import { writeRateOf } from './write-rate.ts';
 
 const POLICY_SETTINGS = ['engine', 'retention', 'segment', 'archive', 'table'];
-const POLICY: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  properties: Object.fromEntries(
+const POLICY = objectSchema(
+  [],
+  Object.fromEntries(
     Object.entries(topicOverrides({ nullable: true })).filter(([name]) => POLICY_SETTINGS.includes(name)),
   ),
-};
+);
 
 export interface TopicCostJson extends TopicUsageJson {
   /** Nodes that did not respond. Their shards are not counted. */

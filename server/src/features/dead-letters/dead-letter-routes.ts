@@ -6,13 +6,14 @@ import {
   Queues,
   Schemas,
 } from '@robustmq/broker-common';
-import { type JsonSchema, RobustError, type Shard, type Topic } from '@robustmq/core';
+import { RobustError, type Shard, type Topic } from '@robustmq/core';
 import { isHeldTopic } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { reportChange } from '../../admin/audit-changes.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { DEAD_LETTERS, MAX_DEAD_LETTERS } from '../../admin/paths.ts';
 import { parseLimit } from '../../admin/query.ts';
@@ -26,14 +27,9 @@ const MAX_SCAN_GAP = 1000;
 const MAX_CONCURRENT = 16;
 const MAX_CONCURRENT_BYTES = 1024 * 1024;
 
-const DEAD_LETTER_IDS: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  required: ['ids'],
-  properties: {
-    ids: { type: 'array', minItems: 1, maxItems: MAX_DEAD_LETTERS, items: { type: 'string', maxLength: 40 } },
-  },
-};
+const DEAD_LETTER_IDS = objectSchema(['ids'], {
+  ids: { type: 'array', minItems: 1, maxItems: MAX_DEAD_LETTERS, items: { type: 'string', maxLength: 40 } },
+});
 
 export interface DeadLetterJson {
   /** `SHARD:OFFSET` in the dead-letter topic. */

@@ -1,9 +1,10 @@
 import { DelayedMessages, parseWhen, type WaitingMessage } from '@robustmq/broker-common';
 import { delayedCursorOf } from '@robustmq/broker-common/internal';
-import { type DelayedMessage, type JsonSchema, RobustError, type ScheduledMessage } from '@robustmq/core';
+import { type DelayedMessage, RobustError, type ScheduledMessage } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { LATER, TOPICS } from '../../admin/paths.ts';
 import { parseLimit } from '../../admin/query.ts';
@@ -29,23 +30,18 @@ export interface WaitingJson {
   readonly cancellable?: readonly string[];
 }
 
-const SCHEDULE: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  required: ['records'],
-  properties: {
-    delay: { type: ['string', 'integer'], description: '90s, 1h30m, or milliseconds' },
-    at: { type: ['string', 'integer'], description: 'ISO 8601, or milliseconds since 1970' },
-    cron: { type: 'string', description: 'Five fields, or six with seconds first' },
-    timeZone: { type: 'string', description: 'For cron, such as Europe/Berlin; UTC by default' },
-    records: {
-      type: 'array',
-      minItems: 1,
-      maxItems: 10_000,
-      items: { type: 'object', additionalProperties: false, properties: RECORD_FIELDS },
-    },
+const SCHEDULE = objectSchema(['records'], {
+  delay: { type: ['string', 'integer'], description: '90s, 1h30m, or milliseconds' },
+  at: { type: ['string', 'integer'], description: 'ISO 8601, or milliseconds since 1970' },
+  cron: { type: 'string', description: 'Five fields, or six with seconds first' },
+  timeZone: { type: 'string', description: 'For cron, such as Europe/Berlin; UTC by default' },
+  records: {
+    type: 'array',
+    minItems: 1,
+    maxItems: 10_000,
+    items: objectSchema([], RECORD_FIELDS),
   },
-};
+});
 
 interface ListQuery {
   readonly topic?: string;

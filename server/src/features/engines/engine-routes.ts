@@ -4,6 +4,7 @@ import { INSTANCE_NAME } from '@robustmq/core/internal';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { ADDED_ENGINES, DEFAULT_ENGINE } from '../../admin/paths.ts';
 import { type AddRequest, EngineChanges } from './engine-changes.ts';
@@ -12,30 +13,18 @@ import { checkRequestSettings, REQUEST_SETTINGS } from './templates.ts';
 const NAME: JsonSchema = { type: 'string', ...INSTANCE_NAME };
 const SETTINGS: JsonSchema = { type: 'object', description: `Any of: ${REQUEST_SETTINGS.join(', ')}` };
 
-const ADD: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  required: ['name', 'use'],
-  properties: {
-    name: NAME,
-    use: { ...NAME, description: "The engine's name, such as s3" },
-    template: { ...NAME, description: 'An entry of engineTemplates; needed if the engine has several' },
-    settings: SETTINGS,
-  },
-};
+const ADD = objectSchema(['name', 'use'], {
+  name: NAME,
+  use: { ...NAME, description: "The engine's name, such as s3" },
+  template: { ...NAME, description: 'An entry of engineTemplates; needed if the engine has several' },
+  settings: SETTINGS,
+});
 
-const ALTER: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  required: ['settings'],
-  properties: { settings: SETTINGS },
-};
+const ALTER = objectSchema(['settings'], { settings: SETTINGS });
 
-const SET_DEFAULT: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  properties: { instance: { ...NAME, description: "Without it, the configuration's default applies again" } },
-};
+const SET_DEFAULT = objectSchema([], {
+  instance: { ...NAME, description: "Without it, the configuration's default applies again" },
+});
 
 type ByName = { Params: { name: string } };
 

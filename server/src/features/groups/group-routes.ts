@@ -4,7 +4,6 @@ import {
   type ConsumerGroupDetails,
   type ConsumerGroups,
   type GroupPosition,
-  type JsonSchema,
   Pace,
   type Resource,
   RobustError,
@@ -16,6 +15,7 @@ import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
 import { type NodeResponses, withAbsentCoordinators } from '../../admin/node-reports.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { GROUPS } from '../../admin/paths.ts';
 import { compareText, PAGE_QUERY, type PageQuery, pageRequest, sortedPage } from '../../admin/sorted-page.ts';
@@ -34,28 +34,21 @@ const OPEN_TIMEOUT_MS = 2000;
 const GROUPS_AT_ONCE = 8;
 const UNKNOWN_LAG: Lag = { records: 0, unknownShards: 1 };
 
-const RESET_GROUP: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  required: ['topic', 'to'],
-  properties: {
-    topic: { type: 'string', minLength: 1, maxLength: 249 },
-    shard: { type: 'integer', minimum: 0 },
-    to: { type: 'string', minLength: 1, maxLength: 100 },
-    positions: {
-      description: 'The shards and offsets of a preview. They take the place of `shard` and `to`',
-      type: 'array',
-      minItems: 1,
-      items: {
-        type: 'object',
-        additionalProperties: false,
-        required: ['shard', 'offset'],
-        properties: { shard: { type: 'integer', minimum: 0 }, offset: { type: 'integer', minimum: 0 } },
-      },
-    },
-    validateOnly: { type: 'boolean' },
+const RESET_GROUP = objectSchema(['topic', 'to'], {
+  topic: { type: 'string', minLength: 1, maxLength: 249 },
+  shard: { type: 'integer', minimum: 0 },
+  to: { type: 'string', minLength: 1, maxLength: 100 },
+  positions: {
+    description: 'The shards and offsets of a preview. They take the place of `shard` and `to`',
+    type: 'array',
+    minItems: 1,
+    items: objectSchema(['shard', 'offset'], {
+      shard: { type: 'integer', minimum: 0 },
+      offset: { type: 'integer', minimum: 0 },
+    }),
   },
-};
+  validateOnly: { type: 'boolean' },
+});
 
 export interface GroupsJson {
   readonly groups: readonly GroupJson[];

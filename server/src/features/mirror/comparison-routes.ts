@@ -1,4 +1,5 @@
 /** The routes that compare mirrors with their source. They need `alter`, since they load it under the node's login. */
+
 import type { ComparedTopic, Comparison, Finding, Selection } from '@robustmq/broker-kafka/internal/mirror';
 import { type JsonSchema, RobustError, StorageError } from '@robustmq/core';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
@@ -6,6 +7,7 @@ import { allow, mayDo, revocationError } from '../../admin/allow.ts';
 import { reportChange } from '../../admin/audit-changes.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { withoutHiddenTopics } from '../../admin/hidden-topics.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { clientGoneSignal } from '../../admin/response-stream.ts';
 import { maySee } from '../schemas/schema-access.ts';
@@ -20,7 +22,7 @@ const SELECTED: Readonly<Record<string, JsonSchema>> = {
   topics: { type: 'array', minItems: 1, maxItems: MAX_PROMOTED_TOPICS, items: { type: 'string' } },
   source: { type: 'string', description: 'Instead of topics: all that this source selects' },
 };
-const BODY: JsonSchema = { type: 'object', additionalProperties: false, properties: SELECTED };
+const BODY = objectSchema([], SELECTED);
 const FORCE: JsonSchema = { type: 'boolean', description: 'Promote what has been copied, even if a check fails' };
 
 export function comparisonRoutes(app: FastifyInstance, context: AdminContext, open: () => Promise<NodeMirror>): void {
@@ -91,7 +93,7 @@ export function comparisonRoutes(app: FastifyInstance, context: AdminContext, op
     documented({
       summary: 'Makes mirrored topics writable, together. They never follow their source again',
       authorize,
-      body: { ...BODY, properties: { ...SELECTED, force: FORCE } },
+      body: objectSchema([], { ...SELECTED, force: FORCE }),
       responses: { 200: 'where the copied records end, and what force gave up', 409: 'a check has failed' },
     }),
     async (request, reply): Promise<PromotedJson> => {

@@ -1,9 +1,9 @@
 import type { LateCopy } from '@robustmq/broker-kafka/internal/mirror';
-import type { JsonSchema } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { withoutHiddenTopics } from '../../admin/hidden-topics.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { clientGoneSignal } from '../../admin/response-stream.ts';
 import { maySee } from '../schemas/schema-access.ts';
@@ -18,11 +18,9 @@ interface LazyMirror {
 
 type Named = { Params: { name: string } };
 
-const GAP_BODY: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  properties: { acceptGap: { type: 'boolean', description: 'Skip the records that stopped the mirror' } },
-};
+const GAP_BODY = objectSchema([], {
+  acceptGap: { type: 'boolean', description: 'Skip the records that stopped the mirror' },
+});
 
 export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open, isUsed }: LazyMirror): void {
   app.get(

@@ -1,10 +1,12 @@
 /** Queues of every kind in the whole cluster: their figures, their first messages, and purging. */
+
 import { newQueueCounters, unknownQueue } from '@robustmq/broker-common/internal';
-import { type JsonSchema, Pace, type QueueKey, RobustError, StorageError } from '@robustmq/core';
+import { Pace, type QueueKey, RobustError, StorageError } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { BACKLOGS } from '../../admin/paths.ts';
 import { parseCount, parseLimit } from '../../admin/query.ts';
@@ -36,12 +38,10 @@ const SORT_KEYS: ReadonlyMap<string, (row: QueueRow) => number | undefined> = ne
   }),
 );
 const KEY_FIELDS = ['kind', 'name', 'vhost', 'broker'];
-const KEY: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  required: ['kind', 'name'],
-  properties: Object.fromEntries(KEY_FIELDS.map((field) => [field, { type: 'string', maxLength: 1000 }])),
-};
+const KEY = objectSchema(
+  ['kind', 'name'],
+  Object.fromEntries(KEY_FIELDS.map((field) => [field, { type: 'string', maxLength: 1000 }])),
+);
 
 export interface BacklogJson extends Omit<QueueRow, 'resource' | 'isSecondary'> {
   /** What this kind of queue supports and the user may do. */

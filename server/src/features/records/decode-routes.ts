@@ -1,18 +1,14 @@
-import type { JsonSchema } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { type DecodedJson, type DecodedPayload, decoderFor, type EncodedPayload } from './decode-records.ts';
 import { fromJson, RECORD_FIELDS, type RecordJson } from './record-json.ts';
 
 const MAX_CHARACTERS = 200_000;
 const { shard: _, ...FIELDS } = RECORD_FIELDS;
-const RECORD: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  properties: { ...FIELDS, topic: { type: 'string' } },
-};
+const RECORD = objectSchema([], { ...FIELDS, topic: { type: 'string' } });
 
 export function decodeRoutes(app: FastifyInstance, context: AdminContext): void {
   app.post<{ Body: RecordJson & { topic?: string } }>(

@@ -2,6 +2,7 @@ import type { JsonSchema, Pace, RecordHeader, RecordToWrite } from '@robustmq/co
 import { type Json, validateData } from '@robustmq/core/config';
 import { checkBody } from '../../admin/bodies.ts';
 import { invalidRequest } from '../../admin/errors.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import type { RecordJson } from './record-to-json.ts';
 
 export { type RecordJson, toJson } from './record-to-json.ts';
@@ -19,27 +20,14 @@ export const RECORD_FIELDS: Readonly<Record<string, JsonSchema>> = {
   headers: {
     type: 'array',
     maxItems: 1000,
-    items: {
-      type: 'object',
-      additionalProperties: false,
-      required: ['key'],
-      properties: { key: { type: 'string' }, value: text, valueBase64: base64 },
-    },
+    items: objectSchema(['key'], { key: { type: 'string' }, value: text, valueBase64: base64 }),
   },
 };
 
-const RECORD: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  properties: { ...RECORD_FIELDS, timestamp: { type: 'integer', minimum: 0 } },
-};
+const RECORD = objectSchema([], { ...RECORD_FIELDS, timestamp: { type: 'integer', minimum: 0 } });
 
-const publishOf = (more: JsonSchema): JsonSchema => ({
-  type: 'object',
-  additionalProperties: false,
-  required: ['records'],
-  properties: { records: { type: 'array', minItems: 1, maxItems: 10_000, ...more } },
-});
+const publishOf = (more: JsonSchema): JsonSchema =>
+  objectSchema(['records'], { records: { type: 'array', minItems: 1, maxItems: 10_000, ...more } });
 
 /** Body of a publish request. */
 export const PUBLISH: JsonSchema = publishOf({ items: RECORD });

@@ -1,10 +1,11 @@
-import { type JsonSchema, type Principal, RobustError } from '@robustmq/core';
+import { type Principal, RobustError } from '@robustmq/core';
 import type { RetainedBranch, RetainedInfo, RetainedLevel, RetainedStore } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
 import { jsonOf } from '../../admin/bytes-json.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest, notReady } from '../../admin/errors.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { RETAINED } from '../../admin/paths.ts';
 import { parseLimit } from '../../admin/query.ts';
@@ -52,17 +53,12 @@ interface DeletionBody {
   readonly validateOnly?: boolean;
 }
 
-const DELETION: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  required: ['filter'],
-  properties: {
-    filter: { type: 'string', description: 'An MQTT topic name or filter' },
-    after: { type: 'string', description: '`next` from the previous response' },
-    confirm: { type: 'boolean', description: 'Required for a filter with a wildcard' },
-    validateOnly: { type: 'boolean', description: 'Only count the messages' },
-  },
-};
+const DELETION = objectSchema(['filter'], {
+  filter: { type: 'string', description: 'An MQTT topic name or filter' },
+  after: { type: 'string', description: '`next` from the previous response' },
+  confirm: { type: 'boolean', description: 'Required for a filter with a wildcard' },
+  validateOnly: { type: 'boolean', description: 'Only count the messages' },
+});
 
 const PAGE_QUERY = { limit: '1 to 1,000; 100 by default', after: '`next` from the previous page' };
 

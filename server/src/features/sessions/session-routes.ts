@@ -1,17 +1,11 @@
-import {
-  type ConnectedClients,
-  type JsonSchema,
-  Pace,
-  RobustError,
-  type SessionInfo,
-  type SessionQuery,
-} from '@robustmq/core';
+import { type ConnectedClients, Pace, RobustError, type SessionInfo, type SessionQuery } from '@robustmq/core';
 import { errorMessage, type SessionDetails } from '@robustmq/core/internal';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { notReady } from '../../admin/errors.ts';
 import { type NodeResponses, withAbsentCoordinators } from '../../admin/node-reports.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { MAX_DELETED_SESSIONS, SESSIONS } from '../../admin/paths.ts';
 import { parseLimit } from '../../admin/query.ts';
@@ -50,12 +44,9 @@ export interface SessionDeletionJson {
   readonly silent?: readonly number[];
 }
 
-const DELETION: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  required: ['clientIds'],
-  properties: { clientIds: { type: 'array', minItems: 1, maxItems: MAX_DELETED_SESSIONS, items: { type: 'string' } } },
-};
+const DELETION = objectSchema(['clientIds'], {
+  clientIds: { type: 'array', minItems: 1, maxItems: MAX_DELETED_SESSIONS, items: { type: 'string' } },
+});
 
 /** Persistent MQTT sessions. Each node answers for the shards of `__sessions` that it owns. */
 export function sessionRoutes(app: FastifyInstance, context: AdminContext): void {
