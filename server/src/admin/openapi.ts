@@ -9,6 +9,9 @@ declare module 'fastify' {
   }
 }
 
+/** A route whose path has `:name`. */
+export type ByName = { Params: { name: string } };
+
 export interface RouteOptions {
   readonly config: FastifyContextConfig;
 }

@@ -6,7 +6,7 @@ import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
-import { documented } from '../../admin/openapi.ts';
+import { type ByName, documented } from '../../admin/openapi.ts';
 import {
   compareText,
   type ListOrder,
@@ -36,7 +36,6 @@ import { mqttResource } from './mqtt-resource.ts';
 import { permissionRoutes } from './permission-routes.ts';
 import { warnOfSharedNames } from './shared-names.ts';
 
-type ByName = { Params: { name: string } };
 type Paged = { Querystring: PageQuery };
 type ListedUser = ReturnType<Access['users']> extends Iterable<infer User> ? User : never;
 

@@ -14,12 +14,13 @@ import { reportChange } from '../../admin/audit-changes.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
 import { objectSchema } from '../../admin/object-schema.ts';
-import { documented } from '../../admin/openapi.ts';
+import { type ByName, documented } from '../../admin/openapi.ts';
 import { DEAD_LETTERS, MAX_DEAD_LETTERS } from '../../admin/paths.ts';
 import { parseLimit } from '../../admin/query.ts';
+import type { PageQuery } from '../../admin/sorted-page.ts';
 import { type RecordJson, toJson } from '../records/record-json.ts';
 import { findTopic } from '../topics/topic-routes.ts';
-import { type DeadLetterTopicQuery, listDeadLetterTopics } from './dead-letter-topics.ts';
+import { listDeadLetterTopics } from './dead-letter-topics.ts';
 
 /** If the next wanted dead letter is further away than this, seek to it instead of reading on. */
 const MAX_SCAN_GAP = 1000;
@@ -54,11 +55,10 @@ export interface HandledJson {
   readonly unknown: readonly string[];
 }
 
-type ByIds = ByTopic & { Body: { ids: readonly string[] } };
-type ByTopic = { Params: { name: string } };
+type ByIds = ByName & { Body: { ids: readonly string[] } };
 
 export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): void {
-  app.get<{ Querystring: DeadLetterTopicQuery }>(
+  app.get<{ Querystring: PageQuery }>(
     DEAD_LETTERS,
     documented({
       summary: 'Dead-letter topics, including those of RocketMQ groups',
@@ -72,7 +72,7 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
     (request) => listDeadLetterTopics(context, request),
   );
 
-  app.get<ByTopic & { Querystring: { from?: string; limit?: string } }>(
+  app.get<ByName & { Querystring: { from?: string; limit?: string } }>(
     `${DEAD_LETTERS}/:name`,
     documented({
       summary: 'Dead letters that were neither retried nor dropped',
@@ -142,7 +142,7 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
   );
 }
 
-function allowHandling(request: FastifyRequest<{ Params: { name: string } }>): void {
+function allowHandling(request: FastifyRequest<ByName>): void {
   allow(request, 'read', request.params.name);
   allow(request, 'write', request.params.name);
 }

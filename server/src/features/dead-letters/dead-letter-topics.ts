@@ -5,17 +5,12 @@ import type { FastifyRequest } from 'fastify';
 import { mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { parseCount, parseLimit } from '../../admin/query.ts';
+import type { PageQuery } from '../../admin/sorted-page.ts';
 
 const MAX_TOPICS = 100;
 const MAX_NAMED_SOURCES = 5;
 /** RocketMQ's `%DLQ%GROUP`, as a topic name. No setting refers to such a topic. */
 const ROCKETMQ_PREFIX = '.DLQ.';
-
-export interface DeadLetterTopicQuery {
-  readonly search?: string;
-  readonly skip?: string;
-  readonly limit?: string;
-}
 
 export interface DeadLetterTopicJson {
   readonly name: string;
@@ -41,7 +36,7 @@ export interface DeadLetterTopicsJson {
 /** Lists all dead-letter topics, or one page of them if the request has a limit. */
 export async function listDeadLetterTopics(
   context: AdminContext,
-  request: FastifyRequest<{ Querystring: DeadLetterTopicQuery }>,
+  request: FastifyRequest<{ Querystring: PageQuery }>,
 ): Promise<DeadLetterTopicsJson> {
   const { search = '', skip = '0', limit } = request.query;
   const from = parseCount('skip', skip);

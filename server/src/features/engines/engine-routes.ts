@@ -5,7 +5,7 @@ import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { objectSchema } from '../../admin/object-schema.ts';
-import { documented } from '../../admin/openapi.ts';
+import { type ByName, documented } from '../../admin/openapi.ts';
 import { ADDED_ENGINES, DEFAULT_ENGINE } from '../../admin/paths.ts';
 import { type AddRequest, EngineChanges } from './engine-changes.ts';
 import { checkRequestSettings, REQUEST_SETTINGS } from './templates.ts';
@@ -25,8 +25,6 @@ const ALTER = objectSchema(['settings'], { settings: SETTINGS });
 const SET_DEFAULT = objectSchema([], {
   instance: { ...NAME, description: "Without it, the configuration's default applies again" },
 });
-
-type ByName = { Params: { name: string } };
 
 /** Settings are checked before anything else can fail, because the audit log records the body of a failed request. */
 export function engineRoutes(app: FastifyInstance, context: AdminContext): void {

@@ -16,7 +16,7 @@ import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
 import { type NodeResponses, withAbsentCoordinators } from '../../admin/node-reports.ts';
 import { objectSchema } from '../../admin/object-schema.ts';
-import { documented } from '../../admin/openapi.ts';
+import { type ByName, documented } from '../../admin/openapi.ts';
 import { GROUPS } from '../../admin/paths.ts';
 import { compareText, PAGE_QUERY, type PageQuery, pageRequest, sortedPage } from '../../admin/sorted-page.ts';
 import { offsetOf, resetTarget } from '../records/reset-target.ts';
@@ -97,8 +97,6 @@ interface ResetBody {
   readonly positions?: readonly Pick<ResetJson, 'shard' | 'offset'>[];
   readonly validateOnly?: boolean;
 }
-
-type ByName = { Params: { name: string } };
 
 export function groupRoutes(app: FastifyInstance, context: GroupContext): void {
   app.get<{ Querystring: PageQuery & { readonly sort?: string } }>(

@@ -4,7 +4,7 @@ import { allow, mayDo, revocationError } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { withoutHiddenTopics } from '../../admin/hidden-topics.ts';
 import { objectSchema } from '../../admin/object-schema.ts';
-import { documented } from '../../admin/openapi.ts';
+import { type ByName, documented } from '../../admin/openapi.ts';
 import { clientGoneSignal } from '../../admin/response-stream.ts';
 import { maySee } from '../schemas/schema-access.ts';
 import { MIRROR, type MirrorJson } from './mirror-json.ts';
@@ -15,8 +15,6 @@ interface LazyMirror {
   /** @throws NODE_STARTING */
   open(): Promise<NodeMirror>;
 }
-
-type Named = { Params: { name: string } };
 
 const GAP_BODY = objectSchema([], {
   acceptGap: { type: 'boolean', description: 'Skip the records that stopped the mirror' },
@@ -32,7 +30,7 @@ export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open
     },
   );
 
-  app.post<Named & { Body: { acceptGap?: boolean } | undefined }>(
+  app.post<ByName & { Body: { acceptGap?: boolean } | undefined }>(
     `${MIRROR}/topics/:name/resume`,
     documented({
       summary: 'Lets a stopped mirror follow its source again',
@@ -51,7 +49,7 @@ export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open
     },
   );
 
-  app.post<Named & { Body: { acceptGap?: boolean } | undefined }>(
+  app.post<ByName & { Body: { acceptGap?: boolean } | undefined }>(
     `${MIRROR}/topics/:name/copy-late`,
     documented({
       summary: 'Appends the committed records that reached the source of a promoted topic too late',

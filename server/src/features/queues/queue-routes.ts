@@ -15,7 +15,7 @@ import type { FastifyInstance } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
-import { documented } from '../../admin/openapi.ts';
+import { type ByName, documented } from '../../admin/openapi.ts';
 import { QUEUES } from '../../admin/paths.ts';
 import { clientGoneSignal } from '../../admin/response-stream.ts';
 import type { NodeFeature } from '../../node/node-parts.ts';
@@ -83,7 +83,6 @@ export interface QueueMessageJson extends RecordJson {
   readonly receipt: string;
 }
 
-type ByName = { Params: { name: string } };
 type ReceiveBody = { topic: string; max?: number; waitMs?: number; visibilityMs?: number };
 type SettleBody = { receipts: readonly string[]; outcome?: QueueOutcome; delayMs?: number };
 

@@ -5,7 +5,7 @@ import { encodeBatchPaced, mirrorRefusal } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { allow, revocationError } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
-import { documented } from '../../admin/openapi.ts';
+import { type ByName, documented } from '../../admin/openapi.ts';
 import { TOPICS } from '../../admin/paths.ts';
 import { parseCount } from '../../admin/query.ts';
 import { responseStream } from '../../admin/response-stream.ts';
@@ -19,8 +19,6 @@ import { recordsIn, writeLines } from './record-lines.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
 import { searchRoutes } from './search-routes.ts';
 import { topicToWrite } from './topic-to-write.ts';
-
-type ByName = { Params: { name: string } };
 
 interface ReadQuery {
   readonly shard?: string;
@@ -100,7 +98,7 @@ function recordRoutes(app: FastifyInstance, context: AdminContext): void {
 
 let turn = 0;
 
-interface WrittenBatch {
+export interface WrittenBatch {
   readonly shard: number;
   readonly base: number;
   readonly next: number;

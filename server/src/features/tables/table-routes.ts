@@ -4,7 +4,7 @@ import type { TableDescription } from '@robustmq/tables';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
-import { documented } from '../../admin/openapi.ts';
+import { type ByName, documented } from '../../admin/openapi.ts';
 import { parseLimit } from '../../admin/query.ts';
 import { TABLES } from './paths.ts';
 import {
@@ -38,8 +38,6 @@ export interface DroppedTableJson {
   /** An upper bound of the rows whose records the log no longer has. Absent if there are none. */
   readonly rowsNotInLog?: number;
 }
-
-type ByName = { Params: { name: string } };
 
 const MAX_LIMIT = 1000;
 const LAGS_AT_ONCE = 16;

@@ -5,6 +5,7 @@ import { AdminClient } from '../../../cli/admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, EXIT, JSON_FLAG } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import type { RecordJson } from '../record-json.ts';
+import type { WrittenBatch } from '../record-routes.ts';
 import { argumentBytes } from './argument-bytes.ts';
 import { lineGroups } from './input-lines.ts';
 
@@ -39,12 +40,6 @@ export const pub: Command = {
     return EXIT.ok;
   },
 };
-
-interface WrittenBatch {
-  readonly shard: number;
-  readonly base: number;
-  readonly next: number;
-}
 
 /** The records of VALUE or of standard input, in groups that fit into a request. */
 export async function* recordGroups(command: Command, call: Call): AsyncIterable<RecordJson[]> {
