@@ -31,6 +31,17 @@ export function limitBodies(app: FastifyInstance, memory: MemoryShare, clock: Cl
   });
 }
 
+/** For routes that accept JSON under any content type. An empty body is undefined. @throws REQUEST_INVALID */
+export function parseBody(text: string, maxValues: number = MAX_JSON_VALUES): unknown {
+  const refusal = tooManyValues(text, maxValues);
+  if (refusal !== undefined) throw refusal;
+  try {
+    return text === '' ? undefined : JSON.parse(text);
+  } catch {
+    throw invalidRequest('the body is not JSON');
+  }
+}
+
 /**
  * Returns an error if the text has more than `limit` JSON values. Call it before parsing. An empty array or object
  * counts twice.

@@ -1,9 +1,9 @@
 import type { IncomingMessage } from 'node:http';
 import type { FastifyInstance } from 'fastify';
 import type { RouteTable } from '../plugins/route-table.ts';
-import { tooManyValues } from './bodies.ts';
+import { parseBody } from './bodies.ts';
 import { refuseUndeclaredDryRun } from './check-requests.ts';
-import { invalidRequest, notFound, notReady } from './errors.ts';
+import { notFound, notReady } from './errors.ts';
 import { sendJson } from './large-json.ts';
 import { jsonContent, pathParameters } from './openapi.ts';
 import { BUILT_IN_ROUTE } from './paths.ts';
@@ -35,7 +35,7 @@ export function brokerRoutes(parent: FastifyInstance, table: RouteTable): void {
         const route = plugInRoute ?? table.builtInRoute(target);
         if (route === 'unknown') throw notReady();
         if (route === undefined || principal === undefined) return notFound(request, reply);
-        const given = parse(request.body);
+        const given = typeof request.body === 'string' ? parseBody(request.body, MAX_JSON_VALUES) : undefined;
         // a plug-in defines its own fields, and may have a dry run
         if (plugInRoute === undefined) refuseUndeclaredDryRun(request, given, false);
         const params = paramsIn(route.path, path.split('/'));
@@ -101,16 +101,6 @@ function paramsIn(path: string, parts: readonly string[]): Record<string, string
       part.startsWith('{') ? [[part.slice(1, -1), decodeURIComponent(parts[i] ?? '')]] : [],
     ),
   );
-}
-
-function parse(body: unknown): unknown {
-  const refusal = typeof body === 'string' ? tooManyValues(body, MAX_JSON_VALUES) : undefined;
-  if (refusal !== undefined) throw refusal;
-  try {
-    return typeof body === 'string' && body !== '' ? JSON.parse(body) : undefined;
-  } catch {
-    throw invalidRequest('the body is not JSON');
-  }
 }
 
 function headersOf({ headers }: IncomingMessage): Record<string, string> {

@@ -80,6 +80,12 @@ const STATUS_BY_CODE: Readonly<Record<string, number>> = {
   TIMEOUT: 504,
 };
 
+/** For Fastify's own errors. */
+const HINT_BY_STATUS: Readonly<Record<number, string>> = {
+  413: "The body limit is 4 MiB, or 16 MiB for RabbitMQ's management API",
+  415: 'Send JSON with the header content-type: application/json',
+};
+
 export function sendError(error: unknown, request: FastifyRequest, reply: FastifyReply, logger: Logger): FastifyReply {
   const { status, body } = describeFailure(error, request, logger);
   return reply.code(status).send(body);
@@ -124,26 +130,10 @@ function describe(error: unknown): { readonly status: number; readonly body: Err
   if (error instanceof Error) {
     // Fastify's own errors carry a status: invalid JSON, body too large, unsupported media type
     const { statusCode } = error as Error & { statusCode?: number };
-    if (statusCode === 415)
-      return {
-        status: 415,
-        body: {
-          code: 'REQUEST_INVALID',
-          message: error.message,
-          hint: 'Send JSON with the header content-type: application/json',
-        },
-      };
-    if (statusCode === 413)
-      return {
-        status: 413,
-        body: {
-          code: 'REQUEST_INVALID',
-          message: error.message,
-          hint: "The body limit is 4 MiB, or 16 MiB for RabbitMQ's management API",
-        },
-      };
-    if (statusCode !== undefined && statusCode < 500)
-      return { status: statusCode, body: { code: 'REQUEST_INVALID', message: error.message } };
+    if (statusCode !== undefined && statusCode < 500) {
+      const hint = HINT_BY_STATUS[statusCode];
+      return { status: statusCode, body: { code: 'REQUEST_INVALID', message: error.message, ...(hint && { hint }) } };
+    }
   }
   return { status: 500, body: { code: 'INTERNAL', message: "internal error; see the node's log for details" } };
 }

@@ -2,9 +2,8 @@ import { SCHEMA_TYPES, Schemas } from '@robustmq/broker-common';
 import { internalRegistry } from '@robustmq/broker-common/internal';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
-import { tooManyValues } from '../../admin/bodies.ts';
+import { parseBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
-import { invalidRequest } from '../../admin/errors.ts';
 import type { NodeFeature } from '../../node/node-parts.ts';
 import { idRoutes } from './schema-id-routes.ts';
 import { sendSchemaError } from './schema-json.ts';
@@ -28,7 +27,7 @@ function schemaRoutes(server: FastifyInstance, context: AdminContext, open: Open
   server.register((app, _options, done) => {
     // clients send JSON under four different content types
     app.removeAllContentTypeParsers();
-    app.addContentTypeParser('*', { parseAs: 'string' }, async (_: unknown, text: string) => jsonOf(text));
+    app.addContentTypeParser('*', { parseAs: 'string' }, async (_: unknown, text: string) => parseBody(text));
     app.setErrorHandler((error, request, reply) => sendSchemaError(error, request, reply, context.logger));
     idRoutes(app, open, context);
     subjectRoutes(app, open, context);
@@ -55,14 +54,4 @@ function registryRoutes(app: FastifyInstance, context: AdminContext): void {
     const clusters = { 'kafka-cluster': context.status().clusterId, 'schema-registry-cluster': 'schema-registry' };
     return { scope: { path: [], clusters }, id: '' };
   });
-}
-
-function jsonOf(text: string): unknown {
-  const refusal = tooManyValues(text);
-  if (refusal !== undefined) throw refusal;
-  try {
-    return text === '' ? undefined : JSON.parse(text);
-  } catch {
-    throw invalidRequest('the body is not JSON');
-  }
 }
