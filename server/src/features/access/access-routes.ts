@@ -102,9 +102,7 @@ function accessRoutes(app: FastifyInstance, context: AdminContext): void {
       responses: { 204: 'done', 400: 'error', 409: 'error' },
     }),
     async (request, reply) => {
-      const { name } = request.params;
-      const change = request.body;
-      await access.setUser(name, change);
+      await access.setUser(request.params.name, request.body);
       return reply.code(204).send();
     },
   );
@@ -204,8 +202,7 @@ function accessRoutes(app: FastifyInstance, context: AdminContext): void {
       responses: { 204: 'done', 400: 'error' },
     }),
     async (request, reply) => {
-      const quota = request.body;
-      await access.setQuota(quota);
+      await access.setQuota(request.body);
       return reply.code(204).send();
     },
   );

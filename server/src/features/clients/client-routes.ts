@@ -96,9 +96,7 @@ export function clientRoutes(app: FastifyInstance, context: AdminContext): void 
       body: DISCONNECT,
       responses: { 200: 'the number of connections closed', 400: 'error' },
     }),
-    async (request): Promise<DisconnectionJson> => {
-      return await disconnect(request.body.clientId);
-    },
+    (request) => disconnect(request.body.clientId),
   );
 
   app.delete<{ Params: { id: string } }>(
@@ -108,9 +106,7 @@ export function clientRoutes(app: FastifyInstance, context: AdminContext): void 
       authorize: (request) => allow(request, 'alter'),
       responses: { 200: 'the number of connections closed' },
     }),
-    async (request): Promise<DisconnectionJson> => {
-      return await disconnect(request.params.id);
-    },
+    (request) => disconnect(request.params.id),
   );
 }
 

@@ -44,32 +44,23 @@ export function addQueueMetrics(metrics: PrometheusMetrics, queues: LocalQueues,
       return [...samples, { value, labels: labelsOf({ kind: '', name: '' }) }];
     };
   const sum = (one: number, other: number): number => one + other;
-  const ifServed = (read: (row: QueueRow) => number | undefined) => (row: QueueRow) =>
-    row.isSecondary ? undefined : read(row);
+  const seriesIfServed: typeof series = (read, merge) =>
+    series((row) => (row.isSecondary ? undefined : read(row)), merge);
 
   metrics.gauges(
     'robust_queue_ready_messages',
     'Messages that wait for delivery in a queue; for a stream, all that it keeps',
-    series(
-      ifServed(({ ready }) => ready),
-      sum,
-    ),
+    seriesIfServed(({ ready }) => ready, sum),
   );
   metrics.gauges(
     'robust_queue_unacknowledged_messages',
     'Messages of a queue that were delivered and are not finished',
-    series(
-      ifServed(({ unacknowledged }) => unacknowledged),
-      sum,
-    ),
+    seriesIfServed(({ unacknowledged }) => unacknowledged, sum),
   );
   metrics.gauges(
     'robust_queue_held_messages',
     'Messages of an AMQP queue that are neither ready nor delivered, such as dead letters that wait for their target',
-    series(
-      ifServed(({ held }) => held),
-      sum,
-    ),
+    seriesIfServed(({ held }) => held, sum),
   );
   metrics.gauges(
     'robust_queue_consumers',
@@ -79,16 +70,13 @@ export function addQueueMetrics(metrics: PrometheusMetrics, queues: LocalQueues,
   metrics.gauges(
     'robust_queue_oldest_message_age_seconds',
     "The age of a queue's oldest ready message, by its timestamp. 0 if there is none",
-    series(
-      ifServed(({ ready, oldestAgeMs }) => (ready === 0 ? 0 : oldestAgeMs && oldestAgeMs / 1000)),
-      Math.max,
-    ),
+    seriesIfServed(({ ready, oldestAgeMs }) => (ready === 0 ? 0 : oldestAgeMs && oldestAgeMs / 1000), Math.max),
   );
   // Counters have no shared series: it would jump whenever a queue entered or left it.
   metrics.counters(
     'robust_queue_messages_published_total',
     'Messages added to a queue, or to the topics that it reads',
-    series(ifServed(({ totals }) => totals.published)),
+    seriesIfServed(({ totals }) => totals.published),
   );
   metrics.counters(
     'robust_queue_messages_delivered_total',
@@ -98,17 +86,17 @@ export function addQueueMetrics(metrics: PrometheusMetrics, queues: LocalQueues,
   metrics.counters(
     'robust_queue_messages_acknowledged_total',
     'Messages of a queue that consumers acknowledged',
-    series(ifServed(({ totals }) => totals.acknowledged)),
+    seriesIfServed(({ totals }) => totals.acknowledged),
   );
   metrics.counters(
     'robust_queue_messages_dead_lettered_total',
     'Messages of a queue that became dead letters',
-    series(ifServed(({ totals }) => totals.deadLettered)),
+    seriesIfServed(({ totals }) => totals.deadLettered),
   );
   metrics.counters(
     'robust_queue_messages_dropped_total',
     'Messages of a queue that expired, overflowed or failed, and got no dead letter',
-    series(ifServed(({ totals }) => totals.dropped)),
+    seriesIfServed(({ totals }) => totals.dropped),
   );
 }
 

@@ -32,8 +32,6 @@ export function rollbackRoutes(app: FastifyInstance, context: AdminContext): voi
       authorize: (request) => allow(request, 'alter'),
       responses: { 200: 'the remaining blockers' },
     }),
-    async (request) => {
-      return await rollback().clear(request.params.release);
-    },
+    async (request) => rollback().clear(request.params.release),
   );
 }

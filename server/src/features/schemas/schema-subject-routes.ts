@@ -129,14 +129,11 @@ export function subjectRoutes(app: FastifyInstance, open: OpenRegistry, { clock 
 
 /** Requests that send a schema but change nothing. */
 export function lookupRoutes(app: FastifyInstance, open: OpenRegistry): void {
+  const readOnly = { ...schemaChecks('describe'), config: { isReadOnly: true } };
+
   app.post<SchemaRoute>(
     '/subjects/:subject',
-    registryRoute({
-      summary: 'Looks up the version of this schema',
-      query: ['deleted', 'format'],
-      ...schemaChecks('describe'),
-      config: { isReadOnly: true },
-    }),
+    registryRoute({ summary: 'Looks up the version of this schema', query: ['deleted', 'format'], ...readOnly }),
     async (request) => {
       const { subject } = request.params;
       const schema = schemaFromRequest(request);
@@ -165,22 +162,12 @@ export function lookupRoutes(app: FastifyInstance, open: OpenRegistry): void {
   };
   app.post<SchemaRoute>(
     '/compatibility/subjects/:subject/versions',
-    registryRoute({
-      summary: 'Whether the schema could be the next version',
-      query: ['verbose'],
-      ...schemaChecks('describe'),
-      config: { isReadOnly: true },
-    }),
+    registryRoute({ summary: 'Whether the schema could be the next version', query: ['verbose'], ...readOnly }),
     test,
   );
   app.post<SchemaRoute>(
     '/compatibility/subjects/:subject/versions/:version',
-    registryRoute({
-      summary: 'Whether the schema is compatible with this version',
-      query: ['verbose'],
-      ...schemaChecks('describe'),
-      config: { isReadOnly: true },
-    }),
+    registryRoute({ summary: 'Whether the schema is compatible with this version', query: ['verbose'], ...readOnly }),
     test,
   );
 }
