@@ -17,10 +17,7 @@ export interface ProcessGuard {
 export function guardProcess(logger: Logger): ProcessGuard {
   let node: RunningNode | undefined;
   let failed = false;
-  let resolve: () => void = () => {};
-  const promise = new Promise<void>((done) => {
-    resolve = done;
-  });
+  const { promise, resolve } = Promise.withResolvers<void>();
   const fail = (what: string) => (error: unknown) => {
     // report only the first error, so that more errors during the stop do not cascade
     if (failed) return;

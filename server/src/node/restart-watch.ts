@@ -14,10 +14,7 @@ export interface RestartWatch {
 
 /** Follows the node's own `/livez`, because systemd and Docker restart only a process that has exited. */
 export function watchForRestart(readiness: Readiness, clock: Clock, logger: Logger): RestartWatch {
-  let resolve = (): void => {};
-  const needed = new Promise<void>((done) => {
-    resolve = done;
-  });
+  const { promise: needed, resolve } = Promise.withResolvers<void>();
   let failedAt: number | undefined;
   const round = async (): Promise<void> => {
     const [failure] = readiness.failures();

@@ -44,7 +44,7 @@ export class Shutdown {
   /** In start order. A part stays here until it has closed. */
   readonly #open: Part[] = [];
   /** Resolves `META_CHECK_MS` after `StopSteps.abandon` was called. */
-  readonly #storageGone = latch();
+  readonly #storageGone = Promise.withResolvers<void>();
 
   constructor(options: ShutdownOptions) {
     this.#options = options;
@@ -76,8 +76,8 @@ export class Shutdown {
     const { clock, drainTimeoutMs } = this.#options;
     const gracefulMs = Math.max(MIN_GRACEFUL_MS, 2 * drainTimeoutMs);
     const deadline = clock.monotonic() + gracefulMs + CLOSE_MS;
-    const abandoned = latch();
-    const timedOut = latch();
+    const abandoned = Promise.withResolvers<void>();
+    const timedOut = Promise.withResolvers<void>();
     let isAbandoned = false;
     let timer: Timer;
     const check = (): void => {
@@ -137,12 +137,4 @@ export class Shutdown {
       hint: 'Check the disk or store that it uses. The next start recovers as it does after a crash',
     });
   }
-}
-
-function latch(): { readonly promise: Promise<void>; resolve(): void } {
-  let resolve = (): void => {};
-  const promise = new Promise<void>((done) => {
-    resolve = done;
-  });
-  return { promise, resolve };
 }

@@ -45,10 +45,7 @@ export interface TablesStart {
  */
 export function holdTopicChanges(common: CommonContext, { holds }: InternalStorage): (start: TablesStart) => void {
   let isStarted = false;
-  let release = (_: TablesStart): void => {};
-  const started = new Promise<TablesStart>((resolve) => {
-    release = resolve;
-  });
+  const { promise: started, resolve: release } = Promise.withResolvers<TablesStart>();
   const waitForStart = async (): Promise<TablesStart> => {
     if (await settlesWithin(common.clock, DELETION_WAIT_MS, started)) return await started;
     throw new StorageError('NODE_DOWN', 'the node is still starting; try again later');
