@@ -1,7 +1,8 @@
 /** Describes Meta's Raft group for the brokers. Only the leader knows how far each member is, so it is asked. */
+import { addressOf } from '@robustmq/broker-common/internal';
 import { isStorageError, type Meta, type MetaQuorum, StorageError } from '@robustmq/core';
 import type { MemberStatus } from '@robustmq/meta';
-import { addressOf } from './node-links.ts';
+
 import type { NodeParts } from './node-parts.ts';
 
 const SERVICE = 'meta.quorum';

@@ -75,8 +75,7 @@ export class NodeEngines {
       list.findIndex((engine) => engine.name === name),
       1,
     );
-    const running = storage();
-    if (running !== undefined) running.enginesChanged();
+    storage()?.enginesChanged();
     await instance.close();
   }
 
@@ -100,8 +99,7 @@ export class NodeEngines {
     }
     this.instances.set(name, instance);
     list.push({ ...engine, dir: dirOf(name) });
-    const running = storage();
-    if (running !== undefined) running.enginesChanged(instance);
+    storage()?.enginesChanged(instance);
     return instance;
   }
 }

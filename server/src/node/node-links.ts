@@ -1,12 +1,12 @@
 import { createHmac } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { needsCertificate } from '@robustmq/broker-common';
+import { addressOf, loadTlsFiles } from '@robustmq/broker-common/internal';
 import type { Clock, ClusterNode, Listener, Logger, Meta, Metrics, Peer, Peers, Random, Storage } from '@robustmq/core';
 import { FollowedRows, rowCodec } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import { RefusedPeers } from '@robustmq/meta/internal';
 import { type Address, NodeLinks, type NodeLinksOptions, RemotePeer, serveStorage } from '@robustmq/proto';
-import { readAndWatchTls } from './cluster-tls.ts';
 
 const SETTING = 'cluster.port';
 const EARLY_ADDRESSES = {
@@ -54,8 +54,8 @@ export async function openLinks(
   const find = (other: number): ClusterNode | undefined => storage?.nodes?.().find(({ id }) => id === other);
   const peerCheck = tokenFile === undefined ? undefined : await incarnationCheck(node.id, secret, tokenFile);
   const refused = new RefusedPeers(clock);
-  const watched = tls && readAndWatchTls(tls, { clock, logger, changed: (now) => nodes.useTls(now) });
-  const unwatch = watched?.unwatch;
+  const files = tls && loadTlsFiles(tls, 'cluster.tls');
+  const unwatch = files?.watch({ clock, logger, changed: (now) => nodes.useTls(now) });
   const nodes: NodeLinks = new NodeLinks({
     self: { cluster: node.clusterId, node: node.id, session: random.uuid(), secret },
     address: (other) => find(other)?.listeners[SETTING] ?? early?.get(`${other}`),
@@ -67,7 +67,7 @@ export async function openLinks(
         "Bytes sent and received on the connections that this node opened to other nodes, by its own and the other node's zone. The sum over all nodes counts each byte once. Excludes the metadata group",
         { node_zone: self.zone ?? '', peer_zone: find(other)?.zone ?? '' },
       ),
-    ...(watched && { tls: watched.context }),
+    ...(files && { tls: files.context }),
     clock,
     random,
     logger,
@@ -119,11 +119,6 @@ export async function openLinks(
       await nodes.close();
     },
   };
-}
-
-export function addressOf(advertised: string): { readonly host: string; readonly port: number } {
-  const colon = advertised.lastIndexOf(':');
-  return { host: advertised.slice(0, colon).replace(/^\[|\]$/g, ''), port: Number(advertised.slice(colon + 1)) };
 }
 
 /** A recovered cluster has the id, the secret and the node addresses of the original. Only its token differs. */

@@ -1,8 +1,8 @@
 import type { SecureContextOptions } from 'node:tls';
+import { loadTlsFiles } from '@robustmq/broker-common/internal';
 import { type Clock, hasRole, type Logger, NODE_ROLES, type Random, RobustError } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import { type Bootstrap, type LevelMeta, openEtcdMeta, openLevelMeta, openRaftMeta } from '@robustmq/meta';
-import { readAndWatchTls } from './cluster-tls.ts';
 import type { DataDirectory } from './data-directory.ts';
 import { configuredNodeId } from './set-aside.ts';
 import { usesRaft } from './uses-raft.ts';
@@ -50,7 +50,8 @@ export async function openMeta(config: Config, world: MetaDependencies): Promise
     renewed = now;
     useTls?.(now);
   };
-  const watched = tls && readAndWatchTls(tls, { ...rest, changed });
+  const files = tls && loadTlsFiles(tls, 'cluster.tls');
+  const unwatch = files?.watch({ ...rest, changed });
   const renewable = (use: (now: SecureContextOptions) => void): void => {
     useTls = use;
     // the certificates may have been renewed while the node waited for its cluster
@@ -73,15 +74,15 @@ export async function openMeta(config: Config, world: MetaDependencies): Promise
     isDisposable: node.disposable === true,
     restoreCheck: node.restoreCheck,
     replaceAfterMs: meta.replaceAfterMs,
-    ...(watched && { tls: watched.context }),
+    ...(files && { tls: files.context }),
   }).catch((error: unknown) => {
-    watched?.unwatch();
+    unwatch?.();
     throw error;
   });
-  if (watched === undefined) return opened;
+  if (unwatch === undefined) return opened;
   const close = opened.close.bind(opened);
   opened.close = () => {
-    watched.unwatch();
+    unwatch();
     return close();
   };
   return opened;
