@@ -2,7 +2,7 @@ import { RobustError, silentLogger } from '@robustmq/core';
 import { type Config, ConfigError, type ConfigIssue } from '@robustmq/core/config';
 import { problemText } from '../../node/readiness.ts';
 import { securityWarnings } from '../../node/security-warnings.ts';
-import { CONFIG_FLAGS, type Command, EXIT, JSON_FLAG } from '../command.ts';
+import { CONFIG_FLAGS, type Command, JSON_FLAG, printResult } from '../command.ts';
 import { configure } from '../configure.ts';
 
 export const check: Command = {
@@ -10,7 +10,6 @@ export const check: Command = {
   summary: 'Check a configuration and load its plug-ins, without starting anything',
   flags: { ...CONFIG_FLAGS, json: JSON_FLAG },
   async run(call) {
-    const { io, flags } = call;
     const config = await configure(call);
     const { checkWarnings, configIssues } = await import('../../node/config-issues.ts');
     const issues = configIssues(config);
@@ -25,16 +24,13 @@ export const check: Command = {
       ...joinWarnings(config),
       ...securityWarnings(config).map(problemText),
     ];
-    for (const warning of warnings) io.error(`warning: ${warning}\n`);
+    for (const warning of warnings) call.io.error(`warning: ${warning}\n`);
     const engines = config.engines.map(({ name, use, source }) => ({ name, use, source }));
     const brokers = config.brokers.map(({ name, source }) => ({ name, source }));
-    if (flags.has('json')) io.out(`${JSON.stringify({ ok: true, engines, brokers, warnings })}\n`);
-    else
-      io.out(
-        `The configuration is valid: ${engines.length} engine instances (${engines.map(({ name }) => name).join(', ')}), ` +
-          `brokers ${brokers.map(({ name }) => name).join(', ') || 'none'}, ${config.policy.rules.length} topic rules.\n`,
-      );
-    return EXIT.ok;
+    const summary =
+      `The configuration is valid: ${engines.length} engine instances (${engines.map(({ name }) => name).join(', ')}), ` +
+      `brokers ${brokers.map(({ name }) => name).join(', ') || 'none'}, ${config.policy.rules.length} topic rules.\n`;
+    return printResult(call, { ok: true, engines, brokers, warnings }, () => summary);
   },
 };
 

@@ -3,7 +3,7 @@ import { AdminClient } from '../../../cli/admin-client.ts';
 import { ADMIN_FLAG, type Command, EXIT, JSON_FLAG, printResult } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import { printable, table } from '../../../cli/table.ts';
-import { recordGroups } from '../../records/cli/pub.ts';
+import { RECORD_FLAGS, recordGroups } from '../../records/cli/pub.ts';
 import type { ScheduledJson, WaitingJson } from '../delayed-message-routes.ts';
 
 const PAGE_SIZE = 1000;
@@ -19,10 +19,7 @@ export const laterAdd: Command = {
     at: { value: 'TIME', help: 'At this time, such as 2030-01-31T08:00Z' },
     cron: { value: 'EXPRESSION', help: "Repeat on this schedule, such as '30 8 * * MON-FRI'" },
     'time-zone': { value: 'NAME', help: 'For --cron, such as Europe/Berlin (default UTC)' },
-    key: { short: 'k', value: 'KEY', help: 'Key of the record' },
-    header: { value: 'NAME=VALUE', repeatable: true, help: 'A header; may be repeated' },
-    shard: { value: 'N', help: 'Shard (default: chosen by key, as Kafka clients do)' },
-    whole: { help: 'Publish all of standard input as one record, including line endings' },
+    ...RECORD_FLAGS,
     json: JSON_FLAG,
   },
   notes: ['Without VALUE each line of standard input is one record.'],

@@ -2,7 +2,7 @@ import { loadEngine } from '@robustmq/core/config';
 import { builtInUse, errorMessage } from '@robustmq/core/internal';
 import { ENGINES } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';
-import { type Call, CONFIG_FLAGS, type Command, EXIT, JSON_FLAG } from '../../../cli/command.ts';
+import { type Call, CONFIG_FLAGS, type Command, JSON_FLAG, printResult } from '../../../cli/command.ts';
 import { configure } from '../../../cli/configure.ts';
 import { table } from '../../../cli/table.ts';
 import { FIRST_PARTY_ENGINES } from '../../../node/plugins.ts';
@@ -59,24 +59,21 @@ export const enginesLs: Command = {
       else loaded.set(key, { ...row, instances: [...row.instances, instance] });
     }
     const rows = [...loaded.values()];
-    if (call.flags.has('json')) call.io.out(`${JSON.stringify(rows)}\n`);
-    else
-      call.io.out(
-        table(
-          ['ENGINE', 'VERSION', 'API', 'DURABILITY', 'PLACEMENT', 'APPEND', 'FROM', 'INSTANCES'],
-          rows.map((row) => [
-            row.engine,
-            row.version,
-            row.apiVersion,
-            row.durability,
-            row.placement,
-            row.append ? 'yes' : 'ingest only',
-            row.source,
-            row.instances.join(', ') || '-',
-          ]),
-        ),
-      );
-    return EXIT.ok;
+    return printResult(call, rows, () =>
+      table(
+        ['ENGINE', 'VERSION', 'API', 'DURABILITY', 'PLACEMENT', 'APPEND', 'FROM', 'INSTANCES'],
+        rows.map((row) => [
+          row.engine,
+          row.version,
+          row.apiVersion,
+          row.durability,
+          row.placement,
+          row.append ? 'yes' : 'ingest only',
+          row.source,
+          row.instances.join(', ') || '-',
+        ]),
+      ),
+    );
   },
 };
 

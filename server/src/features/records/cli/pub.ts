@@ -2,25 +2,26 @@ import { buffer } from 'node:stream/consumers';
 import { jsonOf } from '../../../admin/bytes-json.ts';
 import { TOPICS } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';
-import { ADMIN_FLAG, type Call, type Command, EXIT, JSON_FLAG } from '../../../cli/command.ts';
+import { ADMIN_FLAG, type Call, type Command, EXIT, type Flag, JSON_FLAG } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import type { RecordJson } from '../record-json.ts';
 import type { WrittenBatch } from '../record-routes.ts';
 import { argumentBytes } from './argument-bytes.ts';
 import { lineGroups } from './input-lines.ts';
 
+/** The flags that {@link recordGroups} reads. */
+export const RECORD_FLAGS: Readonly<Record<string, Flag>> = {
+  key: { short: 'k', value: 'KEY', help: 'Key of the record' },
+  header: { value: 'NAME=VALUE', repeatable: true, help: 'A header; may be repeated' },
+  shard: { value: 'N', help: 'Shard (default: chosen by key, as Kafka clients do)' },
+  whole: { help: 'Publish all of standard input as one record, including line endings' },
+};
+
 export const pub: Command = {
   name: 'pub',
   summary: 'Publish records',
   operands: 'TOPIC [VALUE]',
-  flags: {
-    ...ADMIN_FLAG,
-    key: { short: 'k', value: 'KEY', help: 'Key of the record' },
-    header: { value: 'NAME=VALUE', repeatable: true, help: 'A header; may be repeated' },
-    shard: { value: 'N', help: 'Shard (default: chosen by key, as Kafka clients do)' },
-    whole: { help: 'Publish all of standard input as one record, including line endings' },
-    json: JSON_FLAG,
-  },
+  flags: { ...ADMIN_FLAG, ...RECORD_FLAGS, json: JSON_FLAG },
   notes: [
     'Without VALUE each line of standard input is one record.',
     'Bytes are stored unchanged, whatever their encoding.',
