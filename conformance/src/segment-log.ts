@@ -1,6 +1,7 @@
 import { checkBatch, nextOffset, type SegmentReader, type SegmentWriter } from '@robustmq/core';
 import { withBaseOffset } from './batches.ts';
 import type { EngineHarness, Log } from './check.ts';
+import { open } from './checks/segments.ts';
 
 /**
  * A minimal shard over an engine. It assigns offsets, and after each reopen it recovers the last segment and continues
@@ -16,7 +17,7 @@ export class SegmentLog implements Log {
   #epoch = 1;
 
   static async open(harness: EngineHarness): Promise<SegmentLog> {
-    return new SegmentLog(harness, await createAt(harness, 0, 1));
+    return new SegmentLog(harness, await open(harness.engine, { id: idOf(1) }));
   }
 
   private constructor(harness: EngineHarness, writer: SegmentWriter) {
@@ -75,7 +76,7 @@ export class SegmentLog implements Log {
     this.#epoch++;
     const { end } = await this.#harness.engine.recover(id, { epoch: this.#epoch });
     this.#sealed.push({ id, base: this.#base, end });
-    this.#writer = await createAt(this.#harness, end, this.#epoch);
+    this.#writer = await open(this.#harness.engine, { id: idOf(this.#epoch), base: end, epoch: this.#epoch });
     this.#base = end;
     this.#next = end;
   }
@@ -85,10 +86,6 @@ export class SegmentLog implements Log {
     this.#readers.set(id, reader);
     return reader;
   }
-}
-
-function createAt(harness: EngineHarness, base: number, epoch: number): Promise<SegmentWriter> {
-  return harness.engine.create(idOf(epoch), { base, epoch, config: {}, state: new Uint8Array(0) });
 }
 
 function idOf(epoch: number): string {

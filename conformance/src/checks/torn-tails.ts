@@ -1,15 +1,17 @@
+import type { Random } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { type Check, durable, type EngineTrial, NotClaimed, survivesCrashes } from '../check.ts';
 import { flipEverywhere } from '../faults/bit-flips.ts';
 import type { Stage } from '../faults/recording.ts';
 import {
+  type Damage,
   lastTail,
   sectorSubsets,
   type TornTail,
   testDamages,
   truncationsAndCorruptions,
 } from '../faults/torn-tails.ts';
-import { type RecordedEngine, withRecording } from '../faults/with-recording.ts';
+import { withRecording } from '../faults/with-recording.ts';
 import { appendUntilKilled, identicalSealedSegments, idleOpenSegments } from '../faults/workloads.ts';
 
 const TIMEOUT_MS = 120_000;
@@ -38,13 +40,7 @@ export const tornTailChecks: readonly Check[] = [
     timeoutMs: TIMEOUT_MS,
     isLong: true,
     claimed: survivesCrashes,
-    run: (trial) =>
-      withTail(trial, 'tornTails', SMALL_BYTES, async ({ workshop, recording, dir, tail }) => {
-        const random = new SeededRandom(trial.seed);
-        const forMs = TRUNCATION_BUDGET_MS * trial.effort;
-        const damages = truncationsAndCorruptions(tail, random);
-        trial.note({ tornTails: await testDamages(damages, { workshop, recording, tail, dir, random, forMs }) });
-      }),
+    run: (trial) => checkTail(trial, 'tornTails', SMALL_BYTES, TRUNCATION_BUDGET_MS, truncationsAndCorruptions),
   },
   {
     id: 'SHARD-221',
@@ -58,12 +54,9 @@ export const tornTailChecks: readonly Check[] = [
     isLong: true,
     claimed: survivesCrashes,
     run: (trial) =>
-      withTail(trial, 'tornSectors', LARGE_BYTES, async ({ workshop, recording, dir, tail }) => {
-        const random = new SeededRandom(trial.seed);
-        const forMs = SECTOR_BUDGET_MS * trial.effort;
-        const damages = sectorSubsets(tail, random, SECTOR_SUBSETS * trial.effort);
-        trial.note({ tornSectors: await testDamages(damages, { workshop, recording, tail, dir, random, forMs }) });
-      }),
+      checkTail(trial, 'tornSectors', LARGE_BYTES, SECTOR_BUDGET_MS, (tail, random) =>
+        sectorSubsets(tail, random, SECTOR_SUBSETS * trial.effort),
+      ),
   },
   {
     id: 'SHARD-222',
@@ -93,17 +86,20 @@ export const tornTailChecks: readonly Check[] = [
   },
 ];
 
-function withTail(
+function checkTail(
   trial: EngineTrial,
   fact: 'tornTails' | 'tornSectors',
   valueBytes: number,
-  use: (torn: RecordedEngine & { readonly tail: TornTail }) => Promise<void>,
+  budgetMs: number,
+  damagesOf: (tail: TornTail, random: Random) => Damage[],
 ): Promise<void> {
   return withRecording(trial, appendUntilKilled(valueBytes), { [fact]: 'n/a' }, async (recorded) => {
     const tail = lastTail(recorded.recording);
     // the engine acknowledges without writing; the power-cut checks report that
     if (tail === undefined) throw new NotClaimed('its appends do not wait for any write to reach the disk');
-    await use({ ...recorded, tail });
+    const random = new SeededRandom(trial.seed);
+    const forMs = budgetMs * trial.effort;
+    trial.note({ [fact]: await testDamages(damagesOf(tail, random), { ...recorded, tail, random, forMs }) });
   });
 }
 

@@ -1,6 +1,7 @@
 import type { IngestOptions, SegmentCheckpoint, SegmentId, SegmentWriter, StorageEngine } from '@robustmq/core';
 import type { RecordedLog } from '@robustmq/core/testing';
 import { parseBatches, type Stored } from '../batches.ts';
+import { chunks } from '../checks/segments.ts';
 
 /** One call on an engine. `end` holds its result once it has returned. */
 export type EngineCall =
@@ -90,11 +91,11 @@ export class CallRecorder {
     });
   }
 
-  async ingest(id: SegmentId, options: Omit<IngestOptions, 'state'>, chunks: readonly Uint8Array[]): Promise<void> {
+  async ingest(id: SegmentId, options: Omit<IngestOptions, 'state'>, parts: readonly Uint8Array[]): Promise<void> {
     const { base, end } = options;
     const state = Buffer.from(`state of ${id}`);
-    await this.#record({ does: 'ingest', id, base, end, state, batches: chunks.flatMap(parseBatches) }, () =>
-      this.#engine.ingest(id, { ...options, state }, toAsyncIterable(chunks)),
+    await this.#record({ does: 'ingest', id, base, end, state, batches: parts.flatMap(parseBatches) }, () =>
+      this.#engine.ingest(id, { ...options, state }, chunks(...parts)),
     );
   }
 
@@ -109,8 +110,4 @@ export class CallRecorder {
     this.#log.mark({ act: number, done: true });
     return result;
   }
-}
-
-async function* toAsyncIterable(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
-  yield* chunks;
 }
