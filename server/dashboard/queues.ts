@@ -59,12 +59,7 @@ export function Queues(): View {
       table(
         queues,
         {
-          Queue: queueLink,
-          Kind: kindText,
-          '#Ready': readyText,
-          '#Unacked': ({ unacknowledged }) => count(unacknowledged),
-          ...heldColumn(queues),
-          '#Consumers': consumersText,
+          ...backlogColumns(queues),
           '#In/s': ({ rates }) => count(rates?.published),
           '#Out/s': ({ rates }) => count(rates?.delivered),
           '#Oldest': ({ oldestAgeMs }) => duration(oldestAgeMs),
@@ -93,15 +88,7 @@ export function LargestBacklogs(): View {
     ({ kind, ready, unacknowledged, held = 0 }) => kind !== 'stream' && ready + unacknowledged + held > 0,
   );
   if (data === undefined || !queues?.length) return null;
-  const list = table(queues, {
-    Queue: queueLink,
-    Kind: kindText,
-    '#Ready': readyText,
-    '#Unacked': ({ unacknowledged }) => count(unacknowledged),
-    ...heldColumn(queues),
-    '#Consumers': consumersText,
-    '#Oldest': ({ oldestAgeMs }) => duration(oldestAgeMs),
-  });
+  const list = table(queues, { ...backlogColumns(queues), '#Oldest': ({ oldestAgeMs }) => duration(oldestAgeMs) });
   return card(
     'Largest backlogs',
     whenLoaded({ data }, () => list),
@@ -134,7 +121,14 @@ function queryInUrl(): { search: string; kind: string; sort: string; skip: numbe
   return { search: text('search'), kind: text('kind'), sort: text('sort'), skip: Number(text('skip')) || 0 };
 }
 
-/** Shown only while a listed queue holds messages. */
-function heldColumn(queues: readonly BacklogJson[]): Record<string, (queue: BacklogJson) => View> {
-  return queues.some(({ held }) => held) ? { '#Held': ({ held }) => count(held) } : {};
+/** The first columns of both lists. Held messages are shown only while a listed queue has some. */
+function backlogColumns(queues: readonly BacklogJson[]): Record<string, (queue: BacklogJson) => View> {
+  return {
+    Queue: queueLink,
+    Kind: kindText,
+    '#Ready': readyText,
+    '#Unacked': ({ unacknowledged }) => count(unacknowledged),
+    ...(queues.some(({ held }) => held) && { '#Held': ({ held }) => count(held) }),
+    '#Consumers': consumersText,
+  };
 }
