@@ -61,10 +61,7 @@ async function run(engine: StorageEngine, failOne: () => () => Promise<void>): P
   );
   const logs = writers.map((writer, i) => new TrackedLog(writer, i));
   let heal = async (): Promise<void> => {};
-  let halfway: () => void = () => {};
-  const half = new Promise<void>((resolve) => {
-    halfway = resolve;
-  });
+  const { promise: half, resolve: halfway } = Promise.withResolvers<void>();
   const disruption = half.then(async () => {
     heal = failOne();
     await Promise.all([

@@ -3,7 +3,7 @@ import { isStorageError, type SegmentWriter, type StorageCode } from '@robustmq/
 import { BASE_TIMESTAMP } from '../batches.ts';
 import type { EngineTrial } from '../check.ts';
 import { refused } from '../expect.ts';
-import { buildBatches, type Command, SLOTS } from './commands.ts';
+import { type BuiltBatches, buildBatches, type Command, SLOTS } from './commands.ts';
 import { ModelSegment } from './model-segment.ts';
 
 const SEGMENT_GONE_CODES: readonly StorageCode[] = ['SEGMENT_UNKNOWN', 'SEGMENT_LOST'];
@@ -97,12 +97,9 @@ export class EngineModel {
   async #append(command: Command & { readonly do: 'append' }): Promise<void> {
     const { segment, writer } = await this.#open(command.slot);
     const maxBatchBytes = this.#bytes > MAX_BYTES ? 20_000 : this.#trial.definition.capabilities.maxBatchBytes;
-    const made = buildBatches(
-      command.batches,
-      `${this.#prefix}${this.#appendCount++}`,
-      segment.oracle.next,
-      maxBatchBytes,
-    );
+    const build = (): BuiltBatches =>
+      buildBatches(command.batches, `${this.#prefix}${this.#appendCount++}`, segment.oracle.next, maxBatchBytes);
+    const made = build();
     this.#bytes += made.bytes;
     try {
       for (let wait = writer.ready(made.bytes); wait !== undefined; wait = writer.ready(made.bytes)) await wait;
@@ -113,13 +110,7 @@ export class EngineModel {
     }
     await segment.resolveUnknownOutcomes(writer);
     // build the batches again, because an append may have been rejected during the wait, which changes the next offset
-    const now = buildBatches(
-      command.batches,
-      `${this.#prefix}${this.#appendCount++}`,
-      segment.oracle.next,
-      maxBatchBytes,
-    );
-    segment.append(writer, now, command.abort);
+    segment.append(writer, build(), command.abort);
     if (command.wait) await segment.settle();
   }
 

@@ -6,11 +6,12 @@ import { refused } from '../expect.ts';
 import { pause } from '../resources.ts';
 import { shardLog } from '../shard-log.ts';
 import type { Call } from './call.ts';
-import { type BuiltBatches, buildBatches, type Command } from './commands.ts';
+import { type BatchPlan, type BuiltBatches, buildBatches, type Command } from './commands.ts';
 import { Oracle } from './oracle.ts';
 
 const MAX_BYTES = 24 * 1024 * 1024;
 const LONG_POLL_MS = 15_000;
+const EMPTY_RECORD: readonly BatchPlan[] = [{ records: 1, size: 0, ms: 0 }];
 
 /**
  * Runs commands on one shard and checks every result against the oracle. The shard assigns offsets, so the model learns
@@ -48,7 +49,7 @@ export class ShardModel {
     await this.#settle();
     if (this.#asyncErrors.length > 0) throw this.#asyncErrors[0];
     // a final append reveals the outcome of all earlier ones
-    const made = this.#make([{ records: 1, size: 0, ms: 0 }]);
+    const made = this.#make(EMPTY_RECORD);
     const { next } = await this.#log.append(made.batches);
     oracle.acknowledged(oracle.called(made.parts), next - 1, next);
     await this.#readThrough(oracle, 5000);
@@ -83,11 +84,7 @@ export class ShardModel {
         await this.#settle();
         const from = await this.#committed(oracle);
         const polled = shard.read(from, { maxBytes: 1000, maxWaitMs: LONG_POLL_MS });
-        const made = this.#make(command.batches);
-        await this.#waitUntilReady(made);
-        const call = oracle.called(made.parts);
-        const { base, next } = await shard.append(made.batches);
-        oracle.acknowledged(call, base, next);
+        const { next } = await this.#appendAndWait(command.batches, oracle);
         const read = await polled;
         const bytes = Buffer.concat(read.chunks);
         assert.ok(bytes.length > 0, `a reader that waited at ${from} received nothing`);
@@ -132,11 +129,7 @@ export class ShardModel {
     await this.#settle();
     const ends: number[] = [];
     for (const size of [segment.bytes, 0]) {
-      const made = this.#make([{ records: 1, size, ms: 0 }]);
-      await this.#waitUntilReady(made);
-      const call = oracle.called(made.parts);
-      const { base, next } = await shard.append(made.batches);
-      oracle.acknowledged(call, base, next);
+      const { base } = await this.#appendAndWait([{ records: 1, size, ms: 0 }], oracle);
       ends.push(base);
       // a full segment accepts appends until Meta has the next one
       await pause(1);
@@ -160,26 +153,19 @@ export class ShardModel {
    * stored, and it must acknowledge nothing once the new owner is serving.
    */
   async #takeOver(oracle: Oracle): Promise<void> {
-    const { harness, shard } = this.#trial;
+    const { harness } = this.#trial;
     if (harness.takeOver === undefined) return;
     await this.#settle();
     // Make sure the former owner has an open segment to fence. Without one it could create a segment that nobody else
     // knows of, which no engine can prevent.
-    const opening = this.#make([{ records: 1, size: 0, ms: 0 }]);
-    await this.#waitUntilReady(opening);
-    const opened = oracle.called(opening.parts);
-    const { base, next } = await shard.append(opening.batches);
-    oracle.acknowledged(opened, base, next);
-    await this.#append(
-      { do: 'append', slot: 0, batches: [{ records: 1, size: 0, ms: 0 }], wait: false, abort: 'no' },
-      oracle,
-    );
+    await this.#appendAndWait(EMPTY_RECORD, oracle);
+    await this.#append({ do: 'append', slot: 0, batches: EMPTY_RECORD, wait: false, abort: 'no' }, oracle);
     // the former owner's last calls may never settle
     this.#inFlight = [];
     this.#owner++;
     const former = await harness.takeOver();
     const { committed } = await this.#log.offsets();
-    const made = this.#make([{ records: 1, size: 0, ms: 0 }]);
+    const made = this.#make(EMPTY_RECORD);
     const late = new Error('an append of a former owner was acknowledged after the next one had taken over');
     former.append(made.batches).then(
       () => this.#asyncErrors.push(late),
@@ -221,6 +207,15 @@ export class ShardModel {
     if (command.wait) await this.#settle();
   }
 
+  async #appendAndWait(batches: readonly BatchPlan[], oracle: Oracle): ReturnType<Log['append']> {
+    const made = this.#make(batches);
+    await this.#waitUntilReady(made);
+    const call = oracle.called(made.parts);
+    const appended = await this.#trial.shard.append(made.batches);
+    oracle.acknowledged(call, appended.base, appended.next);
+    return appended;
+  }
+
   #acknowledged(oracle: Oracle, call: Call, abort: string, base: number, next: number): void {
     assert.notEqual(abort, 'before', 'an append succeeded although it was already aborted');
     oracle.acknowledged(call, base, next);
@@ -255,7 +250,7 @@ export class ShardModel {
     for (let wait = this.#log.ready(made.bytes); wait !== undefined; wait = this.#log.ready(made.bytes)) await wait;
   }
 
-  #make(batches: Parameters<typeof buildBatches>[0]): BuiltBatches {
+  #make(batches: readonly BatchPlan[]): BuiltBatches {
     const { maxMessageBytes } = this.#trial.shard.topic.settings;
     const made = buildBatches(
       batches,
