@@ -1,3 +1,16 @@
+const topicOffsets = {
+  name: 'string',
+  partitions: [
+    {
+      partitionIndex: 'int32',
+      committedOffset: 'int64',
+      committedLeaderEpoch: { type: 'int32', versions: '5+', default: -1 },
+      metadata: { type: 'string', nullable: '0+' },
+      errorCode: 'int16',
+    },
+  ],
+} as const;
+
 /** Version 10, which names topics by id, is not supported. Clients fall back to version 9. */
 export const offsetFetchSchema = {
   key: 9,
@@ -22,42 +35,13 @@ export const offsetFetchSchema = {
   },
   response: {
     throttleTimeMs: { type: 'int32', versions: '3+', default: 0 },
-    topics: {
-      type: [
-        {
-          name: 'string',
-          partitions: [
-            {
-              partitionIndex: 'int32',
-              committedOffset: 'int64',
-              committedLeaderEpoch: { type: 'int32', versions: '5+', default: -1 },
-              metadata: { type: 'string', nullable: '0+' },
-              errorCode: 'int16',
-            },
-          ],
-        },
-      ],
-      versions: '0-7',
-    },
+    topics: { type: [topicOffsets as typeof topicOffsets], versions: '0-7' },
     errorCode: { type: 'int16', versions: '2-7', default: 0 },
     groups: {
       type: [
         {
           groupId: 'string',
-          topics: [
-            {
-              name: 'string',
-              partitions: [
-                {
-                  partitionIndex: 'int32',
-                  committedOffset: 'int64',
-                  committedLeaderEpoch: { type: 'int32', versions: '5+', default: -1 },
-                  metadata: { type: 'string', nullable: '0+' },
-                  errorCode: 'int16',
-                },
-              ],
-            },
-          ],
+          topics: [topicOffsets as typeof topicOffsets],
           errorCode: { type: 'int16', default: 0 },
         },
       ],

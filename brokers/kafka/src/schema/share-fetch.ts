@@ -1,3 +1,5 @@
+import { shareAcknowledgeSchema } from './share-acknowledge.ts';
+
 export const shareFetchSchema = {
   key: 78,
   name: 'ShareFetch',
@@ -14,17 +16,7 @@ export const shareFetchSchema = {
     batchSize: 'int32',
     shareAcquireMode: { type: 'int8', versions: '2+', default: 0 },
     isRenewAck: { type: 'bool', versions: '2+', default: false },
-    topics: [
-      {
-        topicId: 'uuid',
-        partitions: [
-          {
-            partitionIndex: 'int32',
-            acknowledgementBatches: [{ firstOffset: 'int64', lastOffset: 'int64', acknowledgeTypes: ['int8'] }],
-          },
-        ],
-      },
-    ],
+    topics: shareAcknowledgeSchema.request.topics as typeof shareAcknowledgeSchema.request.topics,
     forgottenTopicsData: [{ topicId: 'uuid', partitions: ['int32'] }],
   },
   response: {

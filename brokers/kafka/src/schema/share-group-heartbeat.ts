@@ -1,3 +1,5 @@
+import { consumerGroupHeartbeatSchema } from './consumer-group-heartbeat.ts';
+
 export const shareGroupHeartbeatSchema = {
   key: 76,
   name: 'ShareGroupHeartbeat',
@@ -10,17 +12,5 @@ export const shareGroupHeartbeatSchema = {
     rackId: { type: 'string', nullable: '0+', default: null },
     subscribedTopicNames: { type: ['string'], nullable: '0+', default: null },
   },
-  response: {
-    throttleTimeMs: { type: 'int32', default: 0 },
-    errorCode: 'int16',
-    errorMessage: { type: 'string', nullable: '0+', default: null },
-    memberId: { type: 'string', nullable: '0+', default: null },
-    memberEpoch: 'int32',
-    heartbeatIntervalMs: 'int32',
-    assignment: {
-      type: { topicPartitions: [{ topicId: 'uuid', partitions: ['int32'] }] },
-      nullable: '0+',
-      default: null,
-    },
-  },
+  response: consumerGroupHeartbeatSchema.response as typeof consumerGroupHeartbeatSchema.response,
 } as const;

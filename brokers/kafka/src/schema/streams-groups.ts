@@ -4,6 +4,8 @@ const assignment = {
   warmupTasks: [{ subtopologyId: 'string', partitions: ['int32'] }],
 } as const;
 
+const taskOffset = { subtopologyId: 'string', partition: 'int32', offset: 'int64' } as const;
+
 const topicInfo = {
   name: 'string',
   partitions: 'int32',
@@ -50,16 +52,8 @@ export const streamsGroupHeartbeatSchema = {
     processId: { type: 'string', nullable: '0+', default: null },
     userEndpoint: { type: { host: 'string', port: 'uint16' }, nullable: '0+', default: null },
     clientTags: { type: [{ key: 'string', value: 'string' }], nullable: '0+', default: null },
-    taskOffsets: {
-      type: [{ subtopologyId: 'string', partition: 'int32', offset: 'int64' }],
-      nullable: '0+',
-      default: null,
-    },
-    taskEndOffsets: {
-      type: [{ subtopologyId: 'string', partition: 'int32', offset: 'int64' }],
-      nullable: '0+',
-      default: null,
-    },
+    taskOffsets: { type: [taskOffset as typeof taskOffset], nullable: '0+', default: null },
+    taskEndOffsets: { type: [taskOffset as typeof taskOffset], nullable: '0+', default: null },
     shutdownApplication: { type: 'bool', default: false },
   },
   response: {
@@ -138,8 +132,8 @@ export const streamsGroupDescribeSchema = {
             processId: 'string',
             userEndpoint: { type: { host: 'string', port: 'uint16' }, nullable: '0+', default: null },
             clientTags: [{ key: 'string', value: 'string' }],
-            taskOffsets: [{ subtopologyId: 'string', partition: 'int32', offset: 'int64' }],
-            taskEndOffsets: [{ subtopologyId: 'string', partition: 'int32', offset: 'int64' }],
+            taskOffsets: [taskOffset as typeof taskOffset],
+            taskEndOffsets: [taskOffset as typeof taskOffset],
             assignment: assignment as typeof assignment,
             targetAssignment: assignment as typeof assignment,
             isClassic: 'bool',
