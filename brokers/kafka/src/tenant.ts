@@ -1,5 +1,6 @@
 import { topicInTenant } from '@robustmq/broker-common';
 import type { Principal, StorageAdapter, Topic } from '@robustmq/core';
+import type { TopicRef } from './api/topic-ref.ts';
 import { ZERO_UUID } from './wire/uuid.ts';
 
 /** The inverse of {@link topicInTenant}. @returns undefined for a topic of another tenant. */
@@ -17,11 +18,7 @@ export function clientGroup(_principal: Principal, group: string): string | unde
   return group;
 }
 
-export function findTopic(
-  storage: StorageAdapter,
-  principal: Principal,
-  by: { readonly name?: string | null; readonly topicId: string },
-): Topic | undefined {
+export function findTopic(storage: StorageAdapter, principal: Principal, by: TopicRef): Topic | undefined {
   if (by.topicId === ZERO_UUID)
     return typeof by.name === 'string' ? storage.topic(topicInTenant(principal, by.name)) : undefined;
   const topic = storage.topicById(by.topicId);

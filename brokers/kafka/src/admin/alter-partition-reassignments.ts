@@ -3,12 +3,11 @@ import type { Topic } from '@robustmq/core';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { outcomeOf } from '../api/outcome.ts';
-import { isFailure, topicFor } from '../api/partition.ts';
+import { byName, isFailure, topicFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { alterPartitionReassignmentsSchema } from '../schema/alter-partition-reassignments.ts';
 import type { RequestOf } from '../schema/table.ts';
 import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
-import { ZERO_UUID } from '../wire/uuid.ts';
 import { NominalReplicas, withFactor } from './nominal-replicas.ts';
 import { checkReplication, factorOfAssignments } from './replication.ts';
 
@@ -46,7 +45,7 @@ async function reassign(
   context: RequestContext,
 ): Promise<KafkaFailure | undefined> {
   const { services } = context;
-  const topic = topicFor(context, 'describe', { name, topicId: ZERO_UUID });
+  const topic = topicFor(context, 'describe', byName(name));
   if (isFailure(topic)) return topic;
   if (topic.internal) return failure('INVALID_TOPIC_EXCEPTION', `${name} is an internal topic`);
   if (partitions.some(({ partitionIndex }) => partitionIndex < 0 || partitionIndex >= topic.shards))

@@ -1,8 +1,7 @@
 import type { Operation, Topic } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
-import { isFailure, topicOrOffsetsFor } from '../api/partition.ts';
+import { byName, isFailure, topicOrOffsetsFor } from '../api/partition.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
-import { ZERO_UUID } from '../wire/uuid.ts';
 
 /** Kafka's config resource type codes. */
 export const RESOURCE_TYPES = { topic: 2, broker: 4, group: 32 } as const;
@@ -27,7 +26,7 @@ export function resourceFor(
       return failure('INVALID_REQUEST', 'configs cannot be altered for all topics at once');
     if (!TOPIC_NAME.test(resourceName))
       return failure('INVALID_TOPIC_EXCEPTION', `${JSON.stringify(resourceName)} is not a valid topic name`);
-    const topic = topicOrOffsetsFor(context, operation, { name: resourceName, topicId: ZERO_UUID });
+    const topic = topicOrOffsetsFor(context, operation, byName(resourceName));
     if (isFailure(topic)) return topic;
     return topic.internal && operation === 'alter-configs'
       ? failure('INVALID_TOPIC_EXCEPTION', `${resourceName} is an internal topic`)

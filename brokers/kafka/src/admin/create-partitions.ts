@@ -1,11 +1,10 @@
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { outcomeOf } from '../api/outcome.ts';
-import { isFailure, topicFor } from '../api/partition.ts';
+import { byName, isFailure, topicFor } from '../api/partition.ts';
 import { createPartitionsSchema } from '../schema/create-partitions.ts';
 import type { RequestOf } from '../schema/table.ts';
 import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
-import { ZERO_UUID } from '../wire/uuid.ts';
 import { NominalReplicas } from './nominal-replicas.ts';
 import { factorOfAssignments } from './replication.ts';
 
@@ -33,7 +32,7 @@ async function addPartitions(
   context: RequestContext,
 ): Promise<KafkaFailure | undefined> {
   const { services, logger } = context;
-  const topic = topicFor(context, 'alter', { name, topicId: ZERO_UUID });
+  const topic = topicFor(context, 'alter', byName(name));
   if (isFailure(topic)) return topic;
   if (topic.internal) return failure('INVALID_TOPIC_EXCEPTION', `${name} is an internal topic`);
   if (count <= topic.shards)

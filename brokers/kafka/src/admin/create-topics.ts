@@ -5,7 +5,7 @@ import { isShardLimitError } from '@robustmq/core/internal';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
-import { isFailure } from '../api/partition.ts';
+import { byName, isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { findOffsetsTopic } from '../offsets-topic/offsets-topic.ts';
 import { createTopicsSchema } from '../schema/create-topics.ts';
@@ -43,7 +43,7 @@ async function create(
   if (!services.authorizer.authorize(principal, 'create', { type: 'topic', name: wanted.name }))
     return failure('TOPIC_AUTHORIZATION_FAILED', `${principal.name} may not create topic ${wanted.name}`);
   const name = topicInTenant(principal, wanted.name);
-  if ((storage.topic(name) ?? findOffsetsTopic(storage, { name, topicId: ZERO_UUID })) !== undefined)
+  if ((storage.topic(name) ?? findOffsetsTopic(storage, byName(name))) !== undefined)
     return failure('TOPIC_ALREADY_EXISTS', `topic ${wanted.name} exists already`);
   const other = collidingTopic(wanted.name, context);
   if (other !== undefined)

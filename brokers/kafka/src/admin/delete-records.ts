@@ -1,12 +1,11 @@
 import type { Topic } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
-import { byPartition, isFailure, shardFor, topicFor } from '../api/partition.ts';
+import { byName, byPartition, isFailure, shardFor, topicFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { deleteRecordsSchema } from '../schema/delete-records.ts';
 import type { RequestOf } from '../schema/table.ts';
 import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
-import { ZERO_UUID } from '../wire/uuid.ts';
 
 const HIGH_WATERMARK = -1;
 
@@ -29,7 +28,7 @@ export const deleteRecords: Api = defineApi(deleteRecordsSchema, async ({ topics
 });
 
 function topicToTrim(name: string, context: RequestContext): Topic | KafkaFailure {
-  const topic = topicFor(context, 'delete', { name, topicId: ZERO_UUID });
+  const topic = topicFor(context, 'delete', byName(name));
   if (isFailure(topic)) return topic;
   return topic.internal ? failure('INVALID_TOPIC_EXCEPTION', `${name} is an internal topic`) : topic;
 }

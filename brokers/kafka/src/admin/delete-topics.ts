@@ -2,7 +2,7 @@ import { isStorageError } from '@robustmq/core';
 import { settlesWithin, tableSettingsOf } from '@robustmq/core/internal';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
-import { isFailure, topicFor } from '../api/partition.ts';
+import { byName, isFailure, topicFor } from '../api/partition.ts';
 import type { TopicRef } from '../api/topic-ref.ts';
 import { ERRORS } from '../error-codes.ts';
 import { deleteTopicsSchema } from '../schema/delete-topics.ts';
@@ -11,10 +11,7 @@ import { clientName } from '../tenant.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 
 export const deleteTopics: Api = defineApi(deleteTopicsSchema, async (request, context) => {
-  const refs: readonly TopicRef[] = [
-    ...request.topics,
-    ...request.topicNames.map((name) => ({ name, topicId: ZERO_UUID })),
-  ];
+  const refs: readonly TopicRef[] = [...request.topics, ...request.topicNames.map(byName)];
   // a topic listed twice is not deleted and gets one error response
   const unique = new Map(refs.map((ref) => [`${ref.name} ${ref.topicId}`, ref]));
   const kept = new Set(unique.values());

@@ -1,13 +1,12 @@
 import type { StoredOnInstance, Topic } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
-import { isFailure, topicFor } from '../api/partition.ts';
+import { byName, isFailure, topicFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { describeLogDirsSchema } from '../schema/describe-log-dirs.ts';
 import type { RequestOf } from '../schema/table.ts';
 import { failureOf } from '../storage-errors.ts';
 import { clientName } from '../tenant.ts';
-import { ZERO_UUID } from '../wire/uuid.ts';
 
 type Request = RequestOf<typeof describeLogDirsSchema>;
 
@@ -49,7 +48,7 @@ function requestedPartitions(
   if (topics === null)
     return new Map([...services.storage.topics()].filter(isVisible).map((topic) => [topic, undefined]));
   const found = topics.map(({ topic: name, partitions }) => {
-    const topic = topicFor(context, 'describe', { name, topicId: ZERO_UUID });
+    const topic = topicFor(context, 'describe', byName(name));
     return isFailure(topic) ? [] : [[topic, new Set(partitions)] as const];
   });
   return new Map(found.flat());

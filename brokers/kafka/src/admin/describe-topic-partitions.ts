@@ -1,5 +1,5 @@
 import { type Api, defineApi, NO_RESPONSE, type RequestContext } from '../api/api.ts';
-import { isFailure } from '../api/partition.ts';
+import { byName, isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { readableTopic } from '../filtered/readable-topic.ts';
 import { describeTopicPartitionsSchema } from '../schema/describe-topic-partitions.ts';
@@ -15,7 +15,7 @@ const MAX_PAGE_PARTITIONS = 2000;
 /** Returns what Metadata does, in pages that are ordered by topic name. It never creates a topic. */
 export const describeTopicPartitions: Api = defineApi(describeTopicPartitionsSchema, async (request, context) => {
   const named = request.topics.map(({ name }) => name);
-  if (mayBeOutdated(named.length === 0 ? 'all' : named.map(refTo), context)) {
+  if (mayBeOutdated(named.length === 0 ? 'all' : named.map(byName), context)) {
     context.disconnectIsolated();
     return NO_RESPONSE;
   }
@@ -39,7 +39,7 @@ async function describePage(names: readonly string[], request: Request, context:
         nextCursor ??= { topicName: name, partitionIndex: 0 };
         return undefined;
       }
-      const found = readableTopic(context, 'describe', refTo(name));
+      const found = readableTopic(context, 'describe', byName(name));
       if (isFailure(found)) {
         const { code } = await explainMissing(name, found, context);
         // a topic that was deleted since it was listed is left out
@@ -60,10 +60,6 @@ async function describePage(names: readonly string[], request: Request, context:
     1,
   );
   return { topics: topics.filter((topic) => topic !== undefined), nextCursor };
-}
-
-function refTo(name: string) {
-  return { name, topicId: ZERO_UUID };
 }
 
 function errorResult(name: string, errorCode: number, { services }: RequestContext) {

@@ -1,13 +1,12 @@
 import type { Topic } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
-import { byPartition, isFailure, topicOrOffsetsFor } from '../api/partition.ts';
+import { byName, byPartition, isFailure, topicOrOffsetsFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { unfiltered } from '../filtered/filtered-topics.ts';
 import { electLeadersSchema } from '../schema/elect-leaders.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { clientName } from '../tenant.ts';
-import { ZERO_UUID } from '../wire/uuid.ts';
 
 const PREFERRED = 0;
 const UNCLEAN = 1;
@@ -22,8 +21,7 @@ export const electLeaders: Api = defineApi(electLeadersSchema, async ({ election
   const requested = topicPartitions ?? (refused === undefined ? await leaderlessPartitions(context) : []);
   const replicaElectionResults = await byPartition(context, requested, {
     partitionsOf: ({ partitions }) => partitions,
-    find: ({ topic: name }) =>
-      refused ?? unfiltered(topicOrOffsetsFor(context, 'describe', { name, topicId: ZERO_UUID })),
+    find: ({ topic: name }) => refused ?? unfiltered(topicOrOffsetsFor(context, 'describe', byName(name))),
     answer(partitionId: number, found) {
       const { code, message } = isFailure(found) ? found : electionResult(found, partitionId, electionType, context);
       return { partitionId, errorCode: code, errorMessage: message };

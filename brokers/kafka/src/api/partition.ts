@@ -38,6 +38,10 @@ export function topicOrOffsetsFor(context: RequestContext, operation: Operation,
     : failure('UNKNOWN_TOPIC_OR_PARTITION', `no topic is named ${ref.name}`);
 }
 
+export function byName(name: string): TopicRef {
+  return { name, topicId: ZERO_UUID };
+}
+
 /**
  * Rechecks read permission for a topic that was resolved before a wait. A filtered topic has the permissions of its
  * source.

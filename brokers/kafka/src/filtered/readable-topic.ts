@@ -1,7 +1,7 @@
 import { filteredName, RecordFilter } from '@robustmq/broker-common';
 import { type Operation, RobustError, type Topic } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
-import { isFailure, topicFor, topicOrOffsetsFor } from '../api/partition.ts';
+import { byName, isFailure, topicFor, topicOrOffsetsFor } from '../api/partition.ts';
 import type { TopicRef } from '../api/topic-ref.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { findTopic } from '../tenant.ts';
@@ -23,7 +23,7 @@ export function readableTopic(
   const parts = filteredName(name);
   if (parts === undefined || findTopic(storage, context.principal, ref) !== undefined)
     return topicOrOffsetsFor(context, operation, ref);
-  const source = topicFor(context, operation, { name: parts.source, topicId: ZERO_UUID });
+  const source = topicFor(context, operation, byName(parts.source));
   const found = isFailure(source) ? (validateFilter(parts.filter) ?? source) : filtered.of(source, name);
   if (found instanceof RobustError) {
     // logged because a Metadata response has no error message field

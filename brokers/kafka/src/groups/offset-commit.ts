@@ -1,6 +1,6 @@
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
-import { isFailure } from '../api/partition.ts';
+import { byName, isFailure } from '../api/partition.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { isFiltered } from '../filtered/filtered-topics.ts';
@@ -8,7 +8,6 @@ import { readableTopic } from '../filtered/readable-topic.ts';
 import { offsetCommitSchema } from '../schema/offset-commit.ts';
 import type { RequestOf, ResponseOf } from '../schema/table.ts';
 import type { txnOffsetCommitSchema } from '../schema/txn-offset-commit.ts';
-import { ZERO_UUID } from '../wire/uuid.ts';
 import { callGroup, groupFor } from './call-group.ts';
 import type { CommitCommand } from './commands.ts';
 import { isReleasedOrRejected, offsetsAfterDeadLetter } from './give-back.ts';
@@ -47,8 +46,7 @@ export async function commitOffsets(
   mayReleaseOrReject = false,
 ): Promise<Pick<ResponseOf<typeof offsetCommitSchema>, 'topics'>> {
   const found = named.map(({ name, partitions }) => {
-    const topic =
-      typeof committer === 'string' ? committer : readableTopic(context, 'read', { name, topicId: ZERO_UUID });
+    const topic = typeof committer === 'string' ? committer : readableTopic(context, 'read', byName(name));
     return partitions.map((requested) => {
       if (typeof topic === 'string') return topic;
       if (isFailure(topic)) return topic.error;

@@ -1,11 +1,10 @@
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
-import { isFailure } from '../api/partition.ts';
+import { byName, isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { readableTopic } from '../filtered/readable-topic.ts';
 import { offsetDeleteSchema } from '../schema/offset-delete.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
-import { ZERO_UUID } from '../wire/uuid.ts';
 import { callGroup, groupFor } from './call-group.ts';
 import type { DeleteOffsetsAnswer, DeleteOffsetsCommand } from './commands.ts';
 import { CONSUMER } from './consumer-protocol.ts';
@@ -17,7 +16,7 @@ import { MAX_TOMBSTONES } from './step-context.ts';
 export const offsetDelete: Api = defineApi(offsetDeleteSchema, async ({ groupId, topics }, context) => {
   const group =
     groupId === '' ? failure('INVALID_GROUP_ID', 'the group id is empty') : groupFor(context, 'delete', groupId);
-  const known = topics.map(({ name }) => readableTopic(context, 'read', { name, topicId: ZERO_UUID }));
+  const known = topics.map(({ name }) => readableTopic(context, 'read', byName(name)));
   const errorOf = (t: number, partition: number): ErrorName | undefined => {
     const topic = known[t];
     if (topic === undefined || isFailure(topic)) return topic?.error;

@@ -1,6 +1,6 @@
 import type { Topic } from '@robustmq/core';
 import { type Api, defineApi, MAX_CONCURRENT_CALLS, type RequestContext } from '../api/api.ts';
-import { isFailure } from '../api/partition.ts';
+import { byName, isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { MIRROR_CLIENT_ID } from '../fetch/for-mirror.ts';
 import { committedIn } from '../filtered/filtered-topics.ts';
@@ -9,7 +9,6 @@ import { GROUPS_TOPIC } from '../offsets-topic/offsets-topic.ts';
 import { offsetFetchSchema } from '../schema/offset-fetch.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { clientName } from '../tenant.ts';
-import { ZERO_UUID } from '../wire/uuid.ts';
 import { callGroup, groupFor } from './call-group.ts';
 import type { FetchedOffset } from './commands.ts';
 import type { Position } from './records.ts';
@@ -47,7 +46,7 @@ interface GroupRequest {
 async function offsetsOf(request: GroupRequest, context: RequestContext) {
   const { groupId, topics } = request;
   const group = groupFor(context, 'describe', groupId);
-  const known = topics?.map(({ name }) => readableTopic(context, 'describe', { name, topicId: ZERO_UUID }));
+  const known = topics?.map(({ name }) => readableTopic(context, 'describe', byName(name)));
   const answer = isFailure(group) ? group : await fetch(group.id, request, known, context);
   if (isFailure(answer)) {
     // older Java consumers throw from `poll()` on COORDINATOR_NOT_AVAILABLE, but rediscover the coordinator on

@@ -3,9 +3,8 @@ import type { Topic } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { authorizedOperations } from '../api/authorized-operations.ts';
 import { outcomeOf } from '../api/outcome.ts';
-import { isFailure, topicFor } from '../api/partition.ts';
+import { byName, isFailure, topicFor } from '../api/partition.ts';
 import { shareGroupDescribeSchema } from '../schema/share-group-describe.ts';
-import { ZERO_UUID } from '../wire/uuid.ts';
 import { withQueue } from './queue-for.ts';
 import { assignmentOf, epochOf } from './share-group-heartbeat.ts';
 
@@ -29,7 +28,7 @@ async function describe(groupId: string, withOperations: boolean, context: Reque
   const group = { groupId, groupEpoch: 0, assignmentEpoch: 0, assignorName: 'all' };
   if (isFailure(found)) return { ...group, ...outcomeOf(found, context), groupState: '', members: [] };
   const members = found.members.map(({ id, clientId, host, topics: names }) => {
-    const seen = names.map((name) => ({ name, topic: topicFor(context, 'describe', { name, topicId: ZERO_UUID }) }));
+    const seen = names.map((name) => ({ name, topic: topicFor(context, 'describe', byName(name)) }));
     const shown = seen.filter(({ topic }) => !isFailure(topic) || topic.error !== 'TOPIC_AUTHORIZATION_FAILED');
     const topics = seen.flatMap(({ topic }): Topic[] => (isFailure(topic) ? [] : [topic]));
     return {

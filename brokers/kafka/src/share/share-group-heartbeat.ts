@@ -2,11 +2,10 @@ import { filteredName } from '@robustmq/broker-common';
 import type { Topic } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { outcomeOf } from '../api/outcome.ts';
-import { isFailure, topicFor } from '../api/partition.ts';
+import { byName, isFailure, topicFor } from '../api/partition.ts';
 import { shareGroupHeartbeatSchema } from '../schema/share-group-heartbeat.ts';
 import type { RequestOf } from '../schema/table.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
-import { ZERO_UUID } from '../wire/uuid.ts';
 import { withQueue } from './queue-for.ts';
 
 const LEAVE_EPOCH = -1;
@@ -52,7 +51,7 @@ async function handleHeartbeat(
     return failure('GROUP_MAX_SIZE_REACHED', 'the limit of members or share groups has been reached');
   const topics: Topic[] = [];
   for (const name of new Set(names)) {
-    const topic = topicFor(context, 'describe', { name, topicId: ZERO_UUID });
+    const topic = topicFor(context, 'describe', byName(name));
     if (!isFailure(topic)) topics.push(topic);
     else if (topic.error === 'TOPIC_AUTHORIZATION_FAILED') return topic;
   }

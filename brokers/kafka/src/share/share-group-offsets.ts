@@ -6,7 +6,7 @@ import type { Topic } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { outcomeOf } from '../api/outcome.ts';
-import { isFailure, topicFor } from '../api/partition.ts';
+import { byName, isFailure, topicFor } from '../api/partition.ts';
 import {
   alterShareGroupOffsetsSchema,
   deleteShareGroupOffsetsSchema,
@@ -33,7 +33,7 @@ export const alterShareGroupOffsets: Api = defineApi(
   async ({ groupId, topics }, context) => {
     const responses = await withQueue(context, 'read', groupId, (queue) =>
       context.pace.map(topics, async ({ topicName, partitions: requested }) => {
-        const topic = topicFor(context, 'read', { name: topicName, topicId: ZERO_UUID });
+        const topic = topicFor(context, 'read', byName(topicName));
         const partitions = await context.pace.map(requested, async ({ partitionIndex, startOffset }) => {
           const failed = isFailure(topic) ? topic : await reset(queue, topic, partitionIndex, startOffset, context);
           const details = { topicName, partitionIndex, startOffset };
@@ -54,7 +54,7 @@ export const deleteShareGroupOffsets: Api = defineApi(
   async ({ groupId, topics }, context) => {
     const responses = await withQueue(context, 'delete', groupId, (queue) =>
       context.pace.map(topics, async ({ topicName }) => {
-        const topic = topicFor(context, 'read', { name: topicName, topicId: ZERO_UUID });
+        const topic = topicFor(context, 'read', byName(topicName));
         if (!isFailure(topic)) {
           await context.services.queues.delete(queue, topic);
           reportChange(context, 'delete', { type: 'group', name: groupId }, 'DeleteShareGroupOffsets', { topicName });
@@ -78,7 +78,7 @@ async function describe(queue: string, requested: RequestedTopics, context: Requ
   }
   const wanted = requested ?? [...known].map(([topicName, own]) => ({ topicName, partitions: [...own.keys()] }));
   const topics = await context.pace.map(wanted, async ({ topicName, partitions: indexes }) => {
-    const topic = topicFor(context, 'describe', { name: topicName, topicId: ZERO_UUID });
+    const topic = topicFor(context, 'describe', byName(topicName));
     if (isFailure(topic) && requested === null) return [];
     const failed = isFailure(topic) && topic.error === 'TOPIC_AUTHORIZATION_FAILED' ? topic : undefined;
     const partitions = await context.pace.map(indexes, async (partitionIndex) => {

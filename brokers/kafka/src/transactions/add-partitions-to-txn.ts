@@ -1,10 +1,9 @@
 import type { Topic } from '@robustmq/core';
 import { type Api, defineApi } from '../api/api.ts';
-import { isFailure, topicOrOffsetsFor } from '../api/partition.ts';
+import { byName, isFailure, topicOrOffsetsFor } from '../api/partition.ts';
 import type { ErrorName } from '../error-codes.ts';
 import { addPartitionsToTxnSchema } from '../schema/add-partitions-to-txn.ts';
 import type { KafkaFailure } from '../storage-errors.ts';
-import { ZERO_UUID } from '../wire/uuid.ts';
 import { changeTransaction, codeOf, transactionFor } from './change-transaction.ts';
 
 /** Adds all of the partitions or none. */
@@ -14,7 +13,7 @@ export const addPartitionsToTxn: Api = defineApi(addPartitionsToTxnSchema, async
   const topics = request.v3AndBelowTopics.map(({ name, partitions }) => ({
     name,
     partitions,
-    topic: isFailure(found) ? found : topicOrOffsetsFor(context, 'write', { name, topicId: ZERO_UUID }),
+    topic: isFailure(found) ? found : topicOrOffsetsFor(context, 'write', byName(name)),
   }));
   const isRefused = topics.some(({ topic, partitions }) => partitions.some((index) => refusalOf(topic, index)));
   const participants = { partitions: byTopicId(topics), groups: [] };

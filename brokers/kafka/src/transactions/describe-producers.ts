@@ -1,17 +1,16 @@
 import type { Shard } from '@robustmq/core';
 import { type Api, defineApi } from '../api/api.ts';
-import { byPartition, isFailure, shardFor, topicOrOffsetsFor } from '../api/partition.ts';
+import { byName, byPartition, isFailure, shardFor, topicOrOffsetsFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { unfiltered } from '../filtered/filtered-topics.ts';
 import { describeProducersSchema } from '../schema/describe-producers.ts';
 import { failureOf } from '../storage-errors.ts';
-import { ZERO_UUID } from '../wire/uuid.ts';
 import { codeOf } from './change-transaction.ts';
 
 export const describeProducers: Api = defineApi(describeProducersSchema, async (request, context) => {
   const topics = await byPartition(context, request.topics, {
     partitionsOf: ({ partitionIndexes }) => partitionIndexes,
-    find: ({ name }) => unfiltered(topicOrOffsetsFor(context, 'read', { name, topicId: ZERO_UUID })),
+    find: ({ name }) => unfiltered(topicOrOffsetsFor(context, 'read', byName(name))),
     async answer(partitionIndex: number, topic) {
       const shard = isFailure(topic) ? topic : shardFor(context, topic, partitionIndex);
       const found = isFailure(shard)

@@ -1,12 +1,11 @@
 import { RobustError, type Shard } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
-import { byPartition, isFailure, shardFor, topicFor } from '../api/partition.ts';
+import { byName, byPartition, isFailure, shardFor, topicFor } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
 import type { RequestOf } from '../schema/table.ts';
 import { writeTxnMarkersSchema } from '../schema/write-txn-markers.ts';
 import { failureOf, type KafkaFailure } from '../storage-errors.ts';
-import { ZERO_UUID } from '../wire/uuid.ts';
 import { codeOf } from './change-transaction.ts';
 
 type Request = RequestOf<typeof writeTxnMarkersSchema>;
@@ -25,7 +24,7 @@ export const writeTxnMarkers: Api = defineApi(writeTxnMarkersSchema, async (requ
     producerId: marker.producerId,
     topics: await byPartition(context, marker.topics, {
       partitionsOf: ({ partitionIndexes }) => partitionIndexes,
-      find: ({ name }) => topicFor(context, 'describe', { name, topicId: ZERO_UUID }),
+      find: ({ name }) => topicFor(context, 'describe', byName(name)),
       async answer(partitionIndex: number, topic) {
         const shard = isFailure(topic) ? topic : shardFor(context, topic, partitionIndex);
         const refusal = isAllowed ? await abort(shard, marker, context) : 'CLUSTER_AUTHORIZATION_FAILED';

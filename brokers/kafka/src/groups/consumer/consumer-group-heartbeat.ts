@@ -1,12 +1,11 @@
 import { type Api, defineApi, type RequestContext } from '../../api/api.ts';
-import { isFailure } from '../../api/partition.ts';
+import { byName, isFailure } from '../../api/partition.ts';
 import { coordinatorFailure } from '../../coordinator/failure.ts';
 import { ERRORS } from '../../error-codes.ts';
 import { readableTopic } from '../../filtered/readable-topic.ts';
 import { consumerGroupHeartbeatSchema } from '../../schema/consumer-group-heartbeat.ts';
 import type { RequestOf } from '../../schema/table.ts';
 import { failure } from '../../storage-errors.ts';
-import { ZERO_UUID } from '../../wire/uuid.ts';
 import { callGroup, groupFor } from '../call-group.ts';
 import { ASSIGNORS } from './assignors.ts';
 import type { AcceptedHeartbeat, ConsumerHeartbeatAnswer, ConsumerHeartbeatCommand, Refusal } from './commands.ts';
@@ -83,7 +82,7 @@ function validate(request: Request): Refusal | undefined {
 /** A member may subscribe to a topic that does not exist yet, but not to one that it may not describe. */
 function validateTopics({ subscribedTopicNames }: Request, context: RequestContext): Refusal | undefined {
   for (const name of subscribedTopicNames ?? []) {
-    const topic = readableTopic(context, 'describe', { name, topicId: ZERO_UUID });
+    const topic = readableTopic(context, 'describe', byName(name));
     if (isFailure(topic) && topic.error === 'TOPIC_AUTHORIZATION_FAILED') return topic;
   }
   return undefined;
