@@ -30,9 +30,7 @@ export const alterUserScramCredentials: Api = defineApi(alterUserScramCredential
   const control = accessControl(context, 'alter', `AlterUserScramCredentials ${[...users].slice(0, 10).join()}`);
   const alter = async (user: string) => {
     const failed = isFailure(control) ? control : await alterUser(user, request, control, context);
-    return failed === undefined
-      ? { user, errorCode: ERRORS.NONE, errorMessage: null }
-      : { user, errorCode: failed.code, errorMessage: failed.message };
+    return { user, errorCode: failed?.code ?? ERRORS.NONE, errorMessage: failed?.message ?? null };
   };
   return { results: await context.pace.map(users, alter, MAX_CONCURRENT_CHANGES) };
 });

@@ -13,9 +13,7 @@ export const createAcls: Api = defineApi(createAclsSchema, async ({ creations },
     if (isFailure(rule)) return { errorCode: rule.code, errorMessage: rule.message };
     const failed = await control.addRule(rule).then(() => undefined, changeFailure(context));
     if (failed === undefined) reportChange(context, 'alter', { type: 'cluster' }, 'CreateAcls', rule);
-    return failed === undefined
-      ? { errorCode: ERRORS.NONE, errorMessage: null }
-      : { errorCode: failed.code, errorMessage: failed.message };
+    return { errorCode: failed?.code ?? ERRORS.NONE, errorMessage: failed?.message ?? null };
   };
   return { results: await context.pace.map(creations, create, MAX_CONCURRENT_CHANGES) };
 });

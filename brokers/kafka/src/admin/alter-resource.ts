@@ -3,7 +3,7 @@ import { withSharing } from '@robustmq/broker-common/internal';
 import type { Topic, TopicOverrides } from '@robustmq/core';
 import { MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
-import { outcomeOf } from '../api/outcome.ts';
+import { type Outcome, outcomeOf } from '../api/outcome.ts';
 import { isFailure } from '../api/partition.ts';
 import { alterGroupConfigs } from '../share/group-configs.ts';
 import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
@@ -27,7 +27,7 @@ export async function alterResources(
   alterations: readonly Alteration[],
   validateOnly: boolean,
   context: RequestContext,
-): Promise<{ responses: AlterResult[] }> {
+): Promise<{ responses: (ConfigResource & Outcome)[] }> {
   const seen = new Map<string, number>();
   for (const { resourceType, resourceName } of alterations) {
     const id = `${resourceType} ${resourceName}`;
@@ -46,11 +46,6 @@ export async function alterResources(
     MAX_CONCURRENT_CHANGES,
   );
   return { responses };
-}
-
-interface AlterResult extends ConfigResource {
-  readonly errorCode: number;
-  readonly errorMessage: string | null;
 }
 
 async function alter(

@@ -5,6 +5,7 @@ import { isShardLimitError } from '@robustmq/core/internal';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
+import { outcomeOf } from '../api/outcome.ts';
 import { byName, isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { findOffsetsTopic } from '../offsets-topic/offsets-topic.ts';
@@ -99,9 +100,8 @@ function partitionCount(wanted: TopicRequest): number | undefined | KafkaFailure
   return numPartitions > 0 ? numPartitions : failure('INVALID_PARTITIONS', `${numPartitions} partitions`);
 }
 
-function errorResult(name: string, failed: KafkaFailure, { services }: RequestContext) {
-  services.metrics.error(failed.code);
-  return { name, topicId: ZERO_UUID, errorCode: failed.code, errorMessage: failed.message, configs: [] };
+function errorResult(name: string, failed: KafkaFailure, context: RequestContext) {
+  return { name, topicId: ZERO_UUID, ...outcomeOf(failed, context), configs: [] };
 }
 
 function successResult(name: string, topic: Topic, validateOnly: boolean, { services }: RequestContext) {

@@ -2,6 +2,7 @@ import { isStorageError } from '@robustmq/core';
 import { settlesWithin, tableSettingsOf } from '@robustmq/core/internal';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
+import { outcomeOf } from '../api/outcome.ts';
 import { byName, isFailure, topicFor } from '../api/partition.ts';
 import type { TopicRef } from '../api/topic-ref.ts';
 import { ERRORS } from '../error-codes.ts';
@@ -54,8 +55,7 @@ async function remove(ref: TopicRef, context: RequestContext, deadline: number |
   return { name: clientName(principal, topic) ?? null, topicId: topic.id, errorCode: ERRORS.NONE };
 }
 
-function errorResult({ name, topicId }: TopicRef, failed: KafkaFailure, { services, version }: RequestContext) {
-  services.metrics.error(failed.code);
-  const shownName = version < 6 ? (name ?? '') : (name ?? null);
-  return { name: shownName, topicId, errorCode: failed.code, errorMessage: failed.message };
+function errorResult({ name, topicId }: TopicRef, failed: KafkaFailure, context: RequestContext) {
+  const shownName = context.version < 6 ? (name ?? '') : (name ?? null);
+  return { name: shownName, topicId, ...outcomeOf(failed, context) };
 }

@@ -1,4 +1,5 @@
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
+import { outcomeOf } from '../api/outcome.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { describeConfigsSchema } from '../schema/describe-configs.ts';
@@ -25,10 +26,7 @@ export const describeConfigs: Api = defineApi(describeConfigsSchema, async (requ
 async function describe(resource: Resource, request: Request, context: RequestContext) {
   const { resourceType, resourceName, configurationKeys } = resource;
   const all = request.resources.length > MAX_RESOURCES ? TOO_MANY_RESOURCES : await configsOf(resource, context);
-  if (typeof all !== 'function') {
-    context.services.metrics.error(all.code);
-    return { resourceType, resourceName, errorCode: all.code, errorMessage: all.message, configs: [] };
-  }
+  if (typeof all !== 'function') return { resourceType, resourceName, ...outcomeOf(all, context), configs: [] };
   const wanted = configurationKeys === null || configurationKeys.length === 0 ? undefined : new Set(configurationKeys);
   return {
     resourceType,

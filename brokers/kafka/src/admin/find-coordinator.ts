@@ -1,5 +1,6 @@
 import { type Api, defineApi, MAX_CONCURRENT_CALLS, NO_RESPONSE, type RequestContext } from '../api/api.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
+import { outcomeOf } from '../api/outcome.ts';
 import { isFailure } from '../api/partition.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';
 import { ERRORS } from '../error-codes.ts';
@@ -37,8 +38,7 @@ function coordinatorResult(found: number | KafkaFailure, context: RequestContext
   if (broker !== undefined) return { ...broker, errorCode: ERRORS.NONE as number, errorMessage: null };
   const refusal =
     typeof found === 'number' ? failure('COORDINATOR_NOT_AVAILABLE', `node ${found} cannot be reached now`) : found;
-  context.services.metrics.error(refusal.code);
-  return { nodeId: -1, host: '', port: -1, errorCode: refusal.code, errorMessage: refusal.message };
+  return { nodeId: -1, host: '', port: -1, ...outcomeOf(refusal, context) };
 }
 
 /** Returns the coordinator's node id, or the reason why there is none. */

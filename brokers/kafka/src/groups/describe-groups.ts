@@ -1,5 +1,6 @@
 import { type Api, defineApi, MAX_CONCURRENT_CALLS, type RequestContext } from '../api/api.ts';
 import { authorizedOperations } from '../api/authorized-operations.ts';
+import { outcomeOf } from '../api/outcome.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { describeGroupsSchema } from '../schema/describe-groups.ts';
@@ -59,10 +60,8 @@ function unknownGroupResult(failed: KafkaFailure, context: RequestContext) {
   return context.version >= 6 ? shown : { ...shown, errorCode: ERRORS.NONE };
 }
 
-function errorResult(failed: KafkaFailure, groupState: string, { services }: RequestContext) {
-  services.metrics.error(failed.code);
-  const nothing = { protocolType: '', protocolData: '', members: [] };
-  return { errorCode: failed.code, errorMessage: failed.message, groupState, ...nothing };
+function errorResult(failed: KafkaFailure, groupState: string, context: RequestContext) {
+  return { ...outcomeOf(failed, context), groupState, protocolType: '', protocolData: '', members: [] };
 }
 
 export function describeGroup(groups: Groups, { group: id, to }: DescribeCommand, step: StepContext): void {

@@ -1,5 +1,6 @@
 import { type Api, defineApi, MAX_CONCURRENT_CALLS, type RequestContext } from '../../api/api.ts';
 import { authorizedOperations } from '../../api/authorized-operations.ts';
+import { outcomeOf } from '../../api/outcome.ts';
 import { isFailure } from '../../api/partition.ts';
 import { ERRORS } from '../../error-codes.ts';
 import { consumerGroupDescribeSchema } from '../../schema/consumer-group-describe.ts';
@@ -13,6 +14,7 @@ import { mayDescribe } from './topic-lookup.ts';
 const MEMBER_TYPES = { classic: 0, consumer: 1 } as const;
 /** Once a response has this many members, topics and partitions, its other groups get a retriable error. */
 const MAX_ITEMS = 1_000_000;
+const UNDESCRIBED = { groupState: '', groupEpoch: 0, assignmentEpoch: 0, assignorName: '', members: [] };
 
 export const consumerGroupDescribe: Api = defineApi(
   consumerGroupDescribeSchema,
@@ -20,7 +22,7 @@ export const consumerGroupDescribe: Api = defineApi(
     const budget = { items: MAX_ITEMS };
     const describeOne = async (groupId: string) => {
       const found = await describe(groupId, context, budget);
-      if (isFailure(found)) return { groupId, ...errorResult(found, context) };
+      if (isFailure(found)) return { groupId, ...outcomeOf(found, context), ...UNDESCRIBED };
       const operations = includeAuthorizedOperations && {
         authorizedOperations: authorizedOperations(context, { type: 'group', name: groupId }),
       };
@@ -85,10 +87,4 @@ function itemsOf({ topicNames, assigned, target }: ConsumerMember): number {
 
 function responseFull(): KafkaFailure {
   return failure('COORDINATOR_LOAD_IN_PROGRESS', 'the response is full: describe this group in another request');
-}
-
-function errorResult({ code, message }: KafkaFailure, { services }: RequestContext) {
-  services.metrics.error(code);
-  const nothing = { groupState: '', groupEpoch: 0, assignmentEpoch: 0, assignorName: '', members: [] };
-  return { errorCode: code, errorMessage: message, ...nothing };
 }
