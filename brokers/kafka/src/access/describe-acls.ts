@@ -7,15 +7,8 @@ import { accessControl, type Binding, bindingOf, matches } from './binding.ts';
 export const describeAcls: Api = defineApi(describeAclsSchema, (filter, context) => {
   const control = accessControl(context, 'describe');
   if (isFailure(control)) return { errorCode: control.code, errorMessage: control.message, resources: [] };
-  const byResource = new Map<string, Binding[]>();
-  for (const rule of control.rules()) {
-    const binding = bindingOf(rule);
-    if (binding === undefined || !matches(filter, binding)) continue;
-    const key = `${binding.resourceType} ${binding.patternType} ${binding.resourceName}`;
-    const known = byResource.get(key);
-    if (known === undefined) byResource.set(key, [binding]);
-    else known.push(binding);
-  }
+  const bindings = [...control.rules()].flatMap((rule) => bindingOf(rule) ?? []).filter((one) => matches(filter, one));
+  const byResource = Map.groupBy(bindings, (one) => `${one.resourceType} ${one.patternType} ${one.resourceName}`);
   const resources = [...byResource.values()].map((acls) => {
     // every list has at least one binding
     const [{ resourceType, resourceName, patternType }] = acls as [Binding, ...Binding[]];

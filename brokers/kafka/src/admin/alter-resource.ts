@@ -28,16 +28,13 @@ export async function alterResources(
   validateOnly: boolean,
   context: RequestContext,
 ): Promise<{ responses: (ConfigResource & Outcome)[] }> {
-  const seen = new Map<string, number>();
-  for (const { resourceType, resourceName } of alterations) {
-    const id = `${resourceType} ${resourceName}`;
-    seen.set(id, (seen.get(id) ?? 0) + 1);
-  }
+  const keyOf = ({ resourceType, resourceName }: ConfigResource): string => `${resourceType} ${resourceName}`;
+  const byResource = Map.groupBy(alterations, keyOf);
   const responses = await context.pace.map(
     alterations,
     async (alteration) => {
       const { resourceType, resourceName } = alteration;
-      const isDuplicate = (seen.get(`${resourceType} ${resourceName}`) ?? 0) > 1;
+      const isDuplicate = byResource.get(keyOf(alteration))?.length !== 1;
       const refused = isDuplicate
         ? failure('INVALID_REQUEST', 'the request names this resource more than once')
         : await alter(alteration, validateOnly, context);

@@ -142,11 +142,7 @@ export class Presence {
     const { storage } = this.#options.ctx;
     await this.#retry(async () => {
       const { shards } = storage.topic(PRESENCE_TOPIC) ?? (await storage.internalTopic(PRESENCE_TOPIC));
-      const byShard = new Map<number, Pending[]>();
-      for (const pending of batch) {
-        const shard = shardOf(Buffer.from(pending.event.clientid), shards);
-        if (byShard.get(shard)?.push(pending) === undefined) byShard.set(shard, [pending]);
-      }
+      const byShard = Map.groupBy(batch, ({ event }) => shardOf(Buffer.from(event.clientid), shards));
       await Promise.all([...byShard].map(([shard, some]) => this.#retry(() => this.#storeIn(shard, some))));
     });
   }
