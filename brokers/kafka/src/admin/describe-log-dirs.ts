@@ -1,6 +1,6 @@
 import type { StoredOnInstance, Topic } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
+import { visibleName } from '../api/authorized-operations.ts';
 import { byName, isFailure, topicFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { describeLogDirsSchema } from '../schema/describe-log-dirs.ts';
@@ -40,13 +40,9 @@ function requestedPartitions(
   { topics }: Request,
   context: RequestContext,
 ): Map<Topic, ReadonlySet<number> | undefined> {
-  const { principal, services } = context;
-  const isVisible = (topic: Topic): boolean => {
-    const name = clientName(principal, topic);
-    return name !== undefined && wouldAllow(services.authorizer, principal, 'describe', { type: 'topic', name });
-  };
+  const isVisible = (topic: Topic): boolean => visibleName(context, topic) !== undefined;
   if (topics === null)
-    return new Map([...services.storage.topics()].filter(isVisible).map((topic) => [topic, undefined]));
+    return new Map([...context.services.storage.topics()].filter(isVisible).map((topic) => [topic, undefined]));
   const found = topics.map(({ topic: name, partitions }) => {
     const topic = topicFor(context, 'describe', byName(name));
     return isFailure(topic) ? [] : [[topic, new Set(partitions)] as const];

@@ -1,12 +1,11 @@
 import type { Topic } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
+import { visibleName } from '../api/authorized-operations.ts';
 import { byName, byPartition, isFailure, topicOrOffsetsFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { unfiltered } from '../filtered/filtered-topics.ts';
 import { electLeadersSchema } from '../schema/elect-leaders.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
-import { clientName } from '../tenant.ts';
 
 const PREFERRED = 0;
 const UNCLEAN = 1;
@@ -42,11 +41,11 @@ function validateRequest(electionType: number, { services, principal }: RequestC
  * Lists the partitions without a leader, for a request that covers all partitions. As in Kafka, those that need no
  * election are omitted.
  */
-async function leaderlessPartitions({ services, principal, pace }: RequestContext) {
-  const { storage, authorizer } = services;
-  const found = await pace.map(storage.topics(), (topic) => {
-    const name = clientName(principal, topic);
-    if (name === undefined || !wouldAllow(authorizer, principal, 'describe', { type: 'topic', name })) return [];
+async function leaderlessPartitions(context: RequestContext) {
+  const { storage } = context.services;
+  const found = await context.pace.map(storage.topics(), (topic) => {
+    const name = visibleName(context, topic);
+    if (name === undefined) return [];
     const all = Array.from({ length: topic.shards }, (_, index) => index);
     const partitions = all.filter((index) => storage.ownerOf(topic, index).unavailable !== undefined);
     return partitions.length === 0 ? [] : [{ topic: name, partitions }];

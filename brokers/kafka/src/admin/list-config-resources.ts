@@ -1,10 +1,9 @@
-import { wouldAllow } from '@robustmq/core/internal';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
+import { visibleName } from '../api/authorized-operations.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
 import { ERRORS } from '../error-codes.ts';
 import { listedTopics } from '../offsets-topic/offsets-topic.ts';
 import { listConfigResourcesSchema } from '../schema/list-config-resources.ts';
-import { clientName } from '../tenant.ts';
 import { type ConfigResource, RESOURCE_TYPES } from './config-resource.ts';
 
 /**
@@ -30,12 +29,9 @@ export const listConfigResources: Api = defineApi(listConfigResourcesSchema, ({ 
 });
 
 function resources(context: RequestContext): readonly ConfigResource[] {
-  const { services, principal } = context;
-  const { storage, authorizer } = services;
-  const topics = [...listedTopics(storage)].flatMap((topic) => {
-    const name = clientName(principal, topic);
-    const isVisible = name !== undefined && wouldAllow(authorizer, principal, 'describe', { type: 'topic', name });
-    return isVisible ? [{ resourceName: name, resourceType: RESOURCE_TYPES.topic }] : [];
+  const topics = [...listedTopics(context.services.storage)].flatMap((topic) => {
+    const name = visibleName(context, topic);
+    return name === undefined ? [] : [{ resourceName: name, resourceType: RESOURCE_TYPES.topic }];
   });
   const brokers = clusterBrokers(context).map(({ nodeId }) => ({
     resourceName: String(nodeId),

@@ -3,9 +3,9 @@
 import { filteredName, topicInTenant } from '@robustmq/broker-common';
 import { createTopicFor } from '@robustmq/broker-common/internal';
 import { isStorageError, type Topic } from '@robustmq/core';
-import { isShardLimitError, wouldAllow } from '@robustmq/core/internal';
+import { isShardLimitError } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
-import { authorizedOperations } from '../api/authorized-operations.ts';
+import { authorizedOperations, visibleName } from '../api/authorized-operations.ts';
 import { isFailure } from '../api/partition.ts';
 import type { TopicRef } from '../api/topic-ref.ts';
 import { ERRORS } from '../error-codes.ts';
@@ -44,12 +44,10 @@ export async function mapVisibleTopics<T extends object | string>(
   context: RequestContext,
   map: (topic: Topic, name: string) => T,
 ): Promise<T[]> {
-  const { storage, authorizer } = context.services;
   const results: T[] = [];
-  await context.pace.map(listedTopics(storage), (topic) => {
-    const name = clientName(context.principal, topic);
-    if (name !== undefined && wouldAllow(authorizer, context.principal, 'describe', { type: 'topic', name }))
-      results.push(map(topic, name));
+  await context.pace.map(listedTopics(context.services.storage), (topic) => {
+    const name = visibleName(context, topic);
+    if (name !== undefined) results.push(map(topic, name));
   });
   return results;
 }

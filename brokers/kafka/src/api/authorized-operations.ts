@@ -1,5 +1,6 @@
-import type { Operation, Resource } from '@robustmq/core';
+import type { Operation, Resource, Topic } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
+import { clientName } from '../tenant.ts';
 import type { RequestContext } from './api.ts';
 
 /** Maps each Kafka ACL operation bit to our operation. */
@@ -35,4 +36,11 @@ export function authorizedOperations(
     return operation !== undefined && wouldAllow(services.authorizer, principal, operation, resource);
   };
   return BITS[resource.type].filter(may).reduce((bits, bit) => bits | (1 << bit), 0);
+}
+
+/** Returns the client's name for the topic if a listing may show it. Writes no audit entry. */
+export function visibleName({ services, principal }: RequestContext, topic: Topic): string | undefined {
+  const name = clientName(principal, topic);
+  if (name === undefined) return undefined;
+  return wouldAllow(services.authorizer, principal, 'describe', { type: 'topic', name }) ? name : undefined;
 }

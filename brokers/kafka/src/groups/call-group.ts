@@ -1,5 +1,5 @@
 import type { StateHost } from '@robustmq/broker-common';
-import { RobustError } from '@robustmq/core';
+import { type Operation, RobustError } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';
 import { validateId } from '../coordinator/records.ts';
@@ -10,15 +10,24 @@ import type { Reply } from './step-context.ts';
 
 /** Authorizes the operation and returns the group's internal id. */
 export function groupFor(
-  { services, principal }: RequestContext,
+  context: RequestContext,
   operation: 'read' | 'describe' | 'delete',
   name: string,
 ): { readonly id: string } | KafkaFailure {
-  if (!services.authorizer.authorize(principal, operation, { type: 'group', name }))
-    return failure('GROUP_AUTHORIZATION_FAILED', `${principal.name} may not ${operation} group ${name}`);
+  const refused = groupRefusal(context, operation, name);
+  if (refused !== undefined) return refused;
   const invalid = validateId(name, 'group id');
   if (invalid !== undefined) return failure('INVALID_GROUP_ID', invalid);
-  return { id: groupInTenant(principal, name) };
+  return { id: groupInTenant(context.principal, name) };
+}
+
+export function groupRefusal(
+  { services, principal }: RequestContext,
+  operation: Operation,
+  name: string,
+): KafkaFailure | undefined {
+  if (services.authorizer.authorize(principal, operation, { type: 'group', name })) return undefined;
+  return failure('GROUP_AUTHORIZATION_FAILED', `${principal.name} may not ${operation} group ${name}`);
 }
 
 /** Like {@link StateHost.request}, but maps errors to Kafka failures. */

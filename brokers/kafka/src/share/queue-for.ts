@@ -3,6 +3,7 @@ import { type Operation, RobustError } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';
 import type { ErrorName } from '../error-codes.ts';
+import { groupRefusal } from '../groups/call-group.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { groupInTenant } from '../tenant.ts';
 
@@ -25,15 +26,6 @@ export async function withQueue<Result>(
   const refused = groupRefusal(context, operation, name);
   if (refused !== undefined) return refused;
   return await work(groupInTenant(context.principal, name)).catch((error: unknown) => queueFailure(error, context));
-}
-
-export function groupRefusal(
-  { services, principal }: RequestContext,
-  operation: Operation,
-  name: string,
-): KafkaFailure | undefined {
-  if (services.authorizer.authorize(principal, operation, { type: 'group', name })) return undefined;
-  return failure('GROUP_AUTHORIZATION_FAILED', `${principal.name} may not ${operation} group ${name}`);
 }
 
 export function queueFailure(error: unknown, context: RequestContext): KafkaFailure {

@@ -3,10 +3,11 @@ import type { Shard } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { outcomeOf } from '../api/outcome.ts';
 import { authorizeRead, isFailure, shardFor, topicFor } from '../api/partition.ts';
+import { groupRefusal } from '../groups/call-group.ts';
 import { shareFetchSchema } from '../schema/share-fetch.ts';
 import type { RequestOf } from '../schema/table.ts';
 import { failure, fetchFailure, type KafkaFailure } from '../storage-errors.ts';
-import { groupRefusal, withQueue } from './queue-for.ts';
+import { withQueue } from './queue-for.ts';
 import { acknowledge, NO_LEADER, partitionFailure } from './share-acknowledge.ts';
 import { FINAL_EPOCH, keyOf, type PartitionRef, type ShareSession } from './share-session.ts';
 
