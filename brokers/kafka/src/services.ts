@@ -1,15 +1,11 @@
 import type { Queues } from '@robustmq/broker-common';
 import type {
   AccessControl,
-  Authorizer,
-  Clock,
+  BrokerContext,
   DelayedDelivery,
-  Logger,
   MemoryShare,
   MetaQuorum,
-  Random,
   SchemaCheck,
-  StorageAdapter,
 } from '@robustmq/core';
 import type { FramePool, ValidationThread } from '@robustmq/core/internal';
 import type { FetchReadAhead } from './fetch/read-ahead.ts';
@@ -24,19 +20,16 @@ import type { KafkaSettings } from './settings.ts';
 import type { TransactionHost } from './transactions/transaction-host.ts';
 
 /** What all connections of the broker share. */
-export interface Services {
+export interface Services
+  extends Pick<BrokerContext, 'storage' | 'authorizer' | 'node' | 'memory' | 'clock' | 'random' | 'logger'> {
   readonly apis: ServedVersions;
-  readonly storage: StorageAdapter;
   readonly groups: GroupCoordinator;
   readonly transactions: TransactionHost;
   readonly queues: Queues;
-  readonly authorizer: Authorizer;
   readonly accessControl?: AccessControl | undefined;
   readonly later?: DelayedDelivery | undefined;
   readonly schemas?: SchemaCheck | undefined;
   readonly quorum?: (() => Promise<MetaQuorum>) | undefined;
-  readonly node: { readonly id: number; readonly clusterId: string };
-  readonly memory: MemoryShare;
   readonly output: OutputAccount;
   readonly frames: FramePool;
   readonly validation: Pick<ValidationThread, 'validate'>;
@@ -47,9 +40,6 @@ export interface Services {
   readonly patterns: TopicPatterns;
   readonly consumerProtocol: ProtocolUse;
   readonly settings: KafkaSettings;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
   readonly metrics: KafkaMetrics;
 }
 

@@ -5,7 +5,7 @@
 import type { QueueTotals, Timer } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
-import type { Consumer, Delivery, OutcomeDetails, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
+import type { Consumer, OutcomeDetails, PublishSink, Queue, QueueCounts } from '../model/port.ts';
 import { addHeaders } from './added-headers.ts';
 import type { Backing, QueueServices } from './backing.ts';
 import { Consumers } from './consumers.ts';
@@ -31,14 +31,9 @@ const DROP_TIMEOUT_MS = 250;
 const MAX_SLEEP_MS = 60_000;
 
 /** A node's access to a queue: either the local dispatcher or a relay to a remote one. */
-export interface QueueServer {
+export interface QueueServer extends Pick<Queue, 'purge' | 'get' | 'consume'> {
   counts(flush?: boolean): Promise<QueueCounts>;
   renew(): void;
-  purge(): Promise<number>;
-  get(options: {
-    readonly noAck: boolean;
-  }): Promise<{ readonly delivery: Delivery; readonly left: number } | undefined>;
-  consume(consumer: Consumer): Promise<Subscription>;
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined;
   /** Consumers are not notified, and their later settlements are ignored. Never rejects. */
   stop(): Promise<void>;

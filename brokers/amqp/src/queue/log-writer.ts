@@ -13,7 +13,7 @@ import { shardFor, topicOfQueue, withKeyFor } from './topics.ts';
 /** How long to wait for the queue's topic. A node may learn of a queue before it learns of the topic. */
 const TOPIC_WAIT = { timeoutMs: 5000, pollIntervalMs: 20 };
 
-interface Pending {
+export interface PendingPublish {
   readonly message: Message;
   readonly sink: PublishSink;
   readonly token: number;
@@ -26,7 +26,7 @@ export class LogWriter {
   readonly #topic: string;
   readonly #sinks = new Map<number, ShardSink>();
   /** Messages waiting for the topic or for capacity. */
-  readonly #waiting = new Fifo<Pending>();
+  readonly #waiting = new Fifo<PendingPublish>();
   #last: (Omit<Message, 'body'> & { readonly headers: readonly RecordHeader[] }) | undefined;
   #drained: Promise<void> | undefined;
 
@@ -59,7 +59,7 @@ export class LogWriter {
   }
 
   /** @returns a promise that resolves when to retry, if there is no capacity */
-  #write(topic: Topic, pending: Pending): Promise<void> | undefined {
+  #write(topic: Topic, pending: PendingPublish): Promise<void> | undefined {
     const { storage, publisher, clock } = this.#shared;
     const shard = shardFor(storage, topic, this.#spec, pending.message);
     const record = withKeyFor(this.#shared, topic, this.#recordOf(pending.message, clock.wall()));
@@ -95,7 +95,7 @@ export class LogWriter {
 /** Reports append results to publishers. Relies on the shard completing appends in order. */
 class ShardSink {
   readonly shard: Shard;
-  readonly pending: Fifo<Pending> = new Fifo<Pending>();
+  readonly pending: Fifo<PendingPublish> = new Fifo<PendingPublish>();
 
   constructor(shard: Shard) {
     this.shard = shard;

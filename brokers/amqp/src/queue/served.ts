@@ -6,6 +6,7 @@ import type { Backing, QueueServices } from './backing.ts';
 import { enqueueDeadLetter, isAccessRefused } from './dead-letters.ts';
 import { deadLetterOf } from './death.ts';
 import { QueueDispatcher, type QueueServer } from './dispatcher.ts';
+import type { PendingPublish } from './log-writer.ts';
 import { ITEM_OVERHEAD_BYTES } from './ready-list.ts';
 import { refusesWhenFull } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
@@ -14,12 +15,6 @@ import { capacityOf } from './target-capacity.ts';
 /** Bytes of messages that may wait for admission before publishers are paused. */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
 const FLUSH_TIMEOUT_MS = 5000;
-
-interface PendingPublish {
-  readonly message: Message;
-  readonly sink: PublishSink;
-  readonly token: number;
-}
 
 /**
  * A dispatcher plus admission control. If the queue rejects messages when full, they are admitted in rounds, each

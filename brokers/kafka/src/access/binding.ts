@@ -1,6 +1,8 @@
 /** Converts between the cluster's access rules and Kafka's ACL bindings. */
 import { type AccessControl, type AccessRule, isStorageError, RobustError, type RuleOperation } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
+import type { describeAclsSchema } from '../schema/describe-acls.ts';
+import type { RequestOf } from '../schema/table.ts';
 import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
 
 /** The wildcard value in all of Kafka's ACL enums. */
@@ -88,15 +90,7 @@ export function ruleOf(binding: Binding): AccessRule | KafkaFailure {
   return { effect, user: principal.slice(USER_PREFIX.length), host, operation, resource, name };
 }
 
-export interface BindingFilter {
-  readonly resourceTypeFilter: number;
-  readonly resourceNameFilter: string | null;
-  readonly patternTypeFilter: number;
-  readonly principalFilter: string | null;
-  readonly hostFilter: string | null;
-  readonly operation: number;
-  readonly permissionType: number;
-}
+type BindingFilter = RequestOf<typeof describeAclsSchema>;
 
 export function matches(filter: BindingFilter, binding: Binding): boolean {
   return (

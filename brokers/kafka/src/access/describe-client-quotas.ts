@@ -2,6 +2,7 @@ import { type Api, defineApi } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { describeClientQuotasSchema } from '../schema/describe-client-quotas.ts';
+import type { RequestOf } from '../schema/table.ts';
 import { accessControl } from './binding.ts';
 import { type EntityPart, entityOf, QUOTA_KEYS } from './quota-entity.ts';
 
@@ -9,11 +10,7 @@ import { type EntityPart, entityOf, QUOTA_KEYS } from './quota-entity.ts';
 const EXACT = 0;
 const DEFAULT = 1;
 
-interface Component {
-  readonly entityType: string;
-  readonly matchType: number;
-  readonly match: string | null;
-}
+type Component = RequestOf<typeof describeClientQuotasSchema>['components'][number];
 
 export const describeClientQuotas: Api = defineApi(describeClientQuotasSchema, ({ components, strict }, context) => {
   const control = accessControl(context, 'describe');

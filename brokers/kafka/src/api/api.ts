@@ -9,16 +9,11 @@ import type { ApiSchema, MessageTable, RequestOf, ResponseOf } from '../schema/t
 import type { Endpoint, Services } from '../services.ts';
 import type { ShareSessions } from '../share/share-session.ts';
 
-/** The context that a request handler runs in. */
-export interface RequestContext {
-  /** The response must wait until the audit file is synced. */
-  hasAuditLines?: boolean;
+/** What all requests of a connection have in common. */
+export interface ConnectionContext {
   readonly services: Services;
-  readonly principal: Principal;
   /** The connection's identity, which SASL can change. */
   readonly identity: Identity;
-  readonly version: number;
-  readonly clientId: string | null;
   /** The client's address. */
   readonly clientHost: string;
   readonly logger: Logger;
@@ -26,17 +21,31 @@ export interface RequestContext {
   readonly endpoint: Endpoint;
   /** The name of the port setting that the client connected to. It should use the same listener on other nodes. */
   readonly listener: string | undefined;
+  readonly instances: InstanceMix;
+  readonly fetches: RecentFetches;
+  readonly failures: RecentFailures;
+  readonly resets: OffsetResets;
+  readonly shareSessions: ShareSessions;
+  /**
+   * Closes the connection without a response, because this node is isolated. After an error code, librdkafka and
+   * kafkajs retry on the same node; after a closed connection they try another one.
+   */
+  disconnectIsolated(): void;
+}
+
+/** The context that a request handler runs in. */
+export interface RequestContext extends ConnectionContext {
+  /** The response must wait until the audit file is synced. */
+  hasAuditLines?: boolean;
+  readonly principal: Principal;
+  readonly version: number;
+  readonly clientId: string | null;
   /** Aborted when the connection closes or the node shuts down. */
   readonly signal: AbortSignal;
   /**
    * Lets a request that names thousands of partitions yield to the event loop, so that it does not block other clients.
    */
   readonly pace: Pace;
-  readonly instances: InstanceMix;
-  readonly fetches: RecentFetches;
-  readonly failures: RecentFailures;
-  readonly resets: OffsetResets;
-  readonly shareSessions: ShareSessions;
   /**
    * Pauses further requests on this connection until the returned function is called. Use it to wait *before* an action
    * that must happen in request order, such as an append.
@@ -47,11 +56,6 @@ export interface RequestContext {
    * meantime, and all other requests wait.
    */
   inOrder(prepared: Promise<unknown> | undefined, step: OrderedStep): void;
-  /**
-   * Closes the connection without a response, because this node is isolated. After an error code, librdkafka and
-   * kafkajs retry on the same node; after a closed connection they try another one.
-   */
-  disconnectIsolated(): void;
   /** Accounts for record bytes in the response. They are released once they have left the process. */
   holdOutput(bytes: number): void;
   /** Counts produced or fetched records for quotas. */

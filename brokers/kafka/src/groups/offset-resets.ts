@@ -1,10 +1,5 @@
 import { lruSet } from '@robustmq/broker-common/internal';
-
-interface Position {
-  readonly topicId: string;
-  readonly partition: number;
-  readonly offset: number;
-}
+import type { Position } from './records.ts';
 
 const PROGRESS_INTERVAL_MS = 60_000;
 const MAX_PARTITIONS = 4096;
@@ -17,7 +12,7 @@ export class OffsetResets {
   #group: string | undefined;
   #last: Map<string, { readonly offset: number; readonly at: number }> | undefined;
 
-  among<P extends Position>(group: string, committed: readonly P[], now: number): P[] {
+  among<P extends Position & { readonly offset: number }>(group: string, committed: readonly P[], now: number): P[] {
     if (this.#last === undefined || group !== this.#group) this.#last = new Map();
     this.#group = group;
     const last = this.#last;

@@ -6,20 +6,12 @@
 
 import { Lanes, type LanesOptions } from '@robustmq/broker-common';
 import { VALUE_CODEC } from '@robustmq/broker-common/internal';
-import {
-  type Clock,
-  isStorageError,
-  type Logger,
-  type Nodes,
-  type Random,
-  type StorageAdapter,
-  StorageError,
-} from '@robustmq/core';
+import { isStorageError, type Logger, type Random, StorageError } from '@robustmq/core';
 import { EMPTY_CODEC, Service, settlesWithin } from '@robustmq/core/internal';
 import { bytesOfCommand, packCommand, unpackCommand } from './command-codec.ts';
-import type { ClientCommand, ConnectAnswer, LiveGatewaysCommand } from './commands.ts';
+import type { ClientCommand, ConnectAnswer } from './commands.ts';
 import { formatConnectionId, newGatewayId, nodeOf } from './connection-id.ts';
-import { OtherGateways } from './other-gateways.ts';
+import { OtherGateways, type OtherGatewaysOptions } from './other-gateways.ts';
 import { ReceivingLanes } from './receiving-lanes.ts';
 import { positionsIn } from './records.ts';
 import {
@@ -46,20 +38,10 @@ export const CONFIRM_TIMEOUT_MS = 3000;
  */
 const WILL_DEADLINE_MS = 2000;
 
-export interface GatewayOptions {
-  readonly storage: StorageAdapter;
-  readonly clock: Clock;
+export interface GatewayOptions extends Omit<OtherGatewaysOptions, 'own'> {
   readonly random: Random;
   readonly logger: Logger;
-  readonly nodes: Nodes;
-  readonly node: number;
-  /** The prefix of service names. */
-  readonly broker: string;
   readonly coordinator: LanesOptions<ClientCommand>['coordinator'];
-  /** Notifies this node's sessions of the live brokers. @returns false if it has to be repeated */
-  notifySessions(living: LiveGatewaysCommand): boolean;
-  /** Called when another node has presumed this one dead. Registers this node's clients again. */
-  noteAll(): void;
   /** Called when a connection was taken over. The new connection waits for it. Never rejects. */
   released(): Promise<void>;
 }

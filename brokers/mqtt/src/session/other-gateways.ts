@@ -13,9 +13,12 @@ export interface OtherGatewaysOptions {
   readonly clock: Clock;
   readonly nodes: Nodes;
   readonly node: number;
+  /** The prefix of service names. */
   readonly broker: string;
   readonly own: string;
+  /** Notifies this node's sessions of the live brokers. @returns false if it has to be repeated */
   notifySessions(living: LiveGatewaysCommand): boolean;
+  /** Called when another node has presumed this one dead. Registers this node's clients again. */
   noteAll(): void;
 }
 
