@@ -68,7 +68,7 @@ export { watchIsolation } from './net/isolation-watch.ts';
 export { PacketReservation } from './net/packet-reservation.ts';
 export { QuicConnection } from './net/quic/connection.ts';
 export type { QuicStream } from './net/quic/stream.ts';
-export { reachableNodes } from './net/reachable-nodes.ts';
+export { otherNodeIds, reachableNodes } from './net/reachable-nodes.ts';
 export { runSteps, type Steps } from './net/steps.ts';
 export { TickBudget } from './net/tick-budget.ts';
 export { TimeBudget } from './net/time-budget.ts';

@@ -1,4 +1,4 @@
-import { reachableNodes, valueService } from '@robustmq/broker-common/internal';
+import { otherNodeIds, valueService } from '@robustmq/broker-common/internal';
 import type { BrokerContext } from '@robustmq/core';
 import { type Service, settlesWithin } from '@robustmq/core/internal';
 import type { QueueIdentity } from '../model/stored-queue.ts';
@@ -54,8 +54,8 @@ export class HeldElsewhere {
   async #refresh(): Promise<void> {
     const { clock, storage, node, nodes } = this.#shared;
     this.#refreshAt = Number.POSITIVE_INFINITY;
-    const others = nodes === undefined ? [] : reachableNodes(storage).filter(({ id }) => id !== node.id);
-    const calls = others.map(({ id }) => this.#service.call(id, null, { timeoutMs: CALL_TIMEOUT_MS }));
+    const others = nodes === undefined ? [] : otherNodeIds(storage, node.id);
+    const calls = others.map((id) => this.#service.call(id, null, { timeoutMs: CALL_TIMEOUT_MS }));
     const counts = new Map<string, number>();
     for (const result of await Promise.allSettled([this.#countLocal(), ...calls]))
       if (result.status === 'fulfilled')

@@ -1,4 +1,4 @@
-import { reachableNodes, valueService } from '@robustmq/broker-common/internal';
+import { otherNodeIds, valueService } from '@robustmq/broker-common/internal';
 import { Pace } from '@robustmq/core';
 import type { Service } from '@robustmq/core/internal';
 import type { QueueCounts } from '../model/port.ts';
@@ -29,7 +29,7 @@ export class IdleCounts {
   /** A node that does not answer, or runs an earlier release, adds nothing. */
   async collect(idleMs: number): Promise<Map<string, QueueCounts>> {
     const { storage, node, nodes } = this.#shared;
-    const others = nodes === undefined ? [] : reachableNodes(storage).flatMap(({ id }) => (id === node.id ? [] : id));
+    const others = nodes === undefined ? [] : otherNodeIds(storage, node.id);
     const remote = this.#service.callAll(others, idleMs, { timeoutMs: CALL_TIMEOUT_MS });
     const all = new Map(await this.#countLocal(idleMs));
     for (const { response } of (await remote).responses) for (const [id, counts] of response) all.set(id, counts);

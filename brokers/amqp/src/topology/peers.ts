@@ -1,4 +1,4 @@
-import { reachableNodes, valueService } from '@robustmq/broker-common/internal';
+import { otherNodeIds, valueService } from '@robustmq/broker-common/internal';
 import type { BrokerContext, Nodes } from '@robustmq/core';
 import type { Service } from '@robustmq/core/internal';
 import type { Entry } from './entries.ts';
@@ -55,9 +55,7 @@ export class Peers {
   }
 
   reachable(): number[] {
-    return reachableNodes(this.#ctx.storage)
-      .map(({ id }) => id)
-      .filter((id) => id !== this.#ctx.node.id);
+    return otherNodeIds(this.#ctx.storage, this.#ctx.node.id);
   }
 
   isUnresponsive(node: number): boolean {

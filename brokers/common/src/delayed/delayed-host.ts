@@ -9,7 +9,7 @@ import {
   type Topic,
 } from '@robustmq/core';
 import type { Service } from '@robustmq/core/internal';
-import { reachableNodes } from '../net/reachable-nodes.ts';
+import { otherNodeIds } from '../net/reachable-nodes.ts';
 import { retryUntil } from '../retry-until.ts';
 import { CoordinatorHost } from '../state/coordinator-host.ts';
 import { notCoordinator } from '../state/errors.ts';
@@ -299,10 +299,7 @@ export class DelayedHost {
   async #refreshRemoteCount(): Promise<void> {
     const { storage, node, clock } = this.#options;
     this.#remote.askAt = Number.POSITIVE_INFINITY;
-    const others = reachableNodes(storage)
-      .map(({ id }) => id)
-      .filter((id) => id !== node);
-    const { responses } = await this.#service.callAll(others, { type: 'count' });
+    const { responses } = await this.#service.callAll(otherNodeIds(storage, node), { type: 'count' });
     const count = responses.reduce((sum, { response }) => sum + Number(response.answer), 0);
     this.#remote = { count, askAt: clock.monotonic() + COUNT_TTL_MS };
   }

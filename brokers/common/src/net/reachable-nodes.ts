@@ -7,3 +7,8 @@ import type { ClusterNode, StorageAdapter } from '@robustmq/core';
 export function reachableNodes(storage: Pick<StorageAdapter, 'nodes'>): readonly ClusterNode[] {
   return (storage.nodes?.() ?? []).filter(({ isCutOff }) => isCutOff !== true);
 }
+
+/** The ids of the {@link reachableNodes}, without `self`. */
+export function otherNodeIds(storage: Pick<StorageAdapter, 'nodes'>, self: number): number[] {
+  return reachableNodes(storage).flatMap(({ id }) => (id === self ? [] : id));
+}

@@ -7,7 +7,7 @@
 
 import { hash } from 'node:crypto';
 import { filteredName, RecordFilter } from '@robustmq/broker-common';
-import { lruSet, reachableNodes, valueService } from '@robustmq/broker-common/internal';
+import { lruSet, otherNodeIds, valueService } from '@robustmq/broker-common/internal';
 import type { Nodes, RobustError, StorageAdapter, Topic } from '@robustmq/core';
 import type { Service } from '@robustmq/core/internal';
 import { findOffsetsTopic } from '../offsets-topic/offsets-topic.ts';
@@ -91,8 +91,7 @@ export class FilteredTopics {
         if (source !== undefined) this.of(source, name);
       }
     };
-    const others = reachableNodes(this.#storage).filter(({ id }) => id !== cluster.node);
-    return Promise.allSettled(others.map(({ id }) => lookUpOn(id)));
+    return Promise.allSettled(otherNodeIds(this.#storage, cluster.node).map((id) => lookUpOn(id)));
   }
 
   /**

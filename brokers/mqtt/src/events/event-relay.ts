@@ -1,4 +1,4 @@
-import { reachableNodes } from '@robustmq/broker-common/internal';
+import { otherNodeIds } from '@robustmq/broker-common/internal';
 import type { Clock, Counter, Logger, Nodes, StorageAdapter } from '@robustmq/core';
 import { Condition, JSON_CODEC, Loop, Service } from '@robustmq/core/internal';
 import { type ClientEvent, eventBytes } from './event.ts';
@@ -112,8 +112,7 @@ export class EventRelay {
   }
 
   #otherNodes(): number[] {
-    const { storage, node } = this.#options;
-    return reachableNodes(storage).flatMap(({ id }) => (id === node ? [] : id));
+    return otherNodeIds(this.#options.storage, this.#options.node);
   }
 
   #target(node: number): Target {

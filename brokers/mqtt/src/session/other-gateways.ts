@@ -1,4 +1,4 @@
-import { reachableNodes, VALUE_CODEC } from '@robustmq/broker-common/internal';
+import { otherNodeIds, VALUE_CODEC } from '@robustmq/broker-common/internal';
 import type { Clock, Nodes, StorageAdapter, Timer } from '@robustmq/core';
 import { Service, TEXT_CODEC } from '@robustmq/core/internal';
 import type { LiveGatewaysCommand } from './commands.ts';
@@ -62,8 +62,7 @@ export class OtherGateways {
 
   async #pollGateways(): Promise<void> {
     const { storage, clock, node, own } = this.#options;
-    const up = new Set(reachableNodes(storage).map(({ id }) => id));
-    up.delete(node);
+    const up = new Set(otherNodeIds(storage, node));
     for (const [id, gateway] of this.#known) if (!up.has(id)) this.#markLost(gateway);
     await Promise.all([...up].map((id) => this.#probe(id)));
     if (this.#isClosed) return;

@@ -1,4 +1,4 @@
-import { type Candidates, LogIndex, type Query, reachableNodes, valueService } from '@robustmq/broker-common/internal';
+import { type Candidates, LogIndex, otherNodeIds, type Query, valueService } from '@robustmq/broker-common/internal';
 import { type BrokerContext, MAX_DECOMPRESSED_BYTES, type Shard, type Topic } from '@robustmq/core';
 import { Loop, loopUtilization, registerPools, type Service, settlesWithin } from '@robustmq/core/internal';
 import { DEFAULT_KEY_INDEX_BYTES, type RocketSettings } from '../settings.ts';
@@ -76,8 +76,7 @@ export class KeyIndex {
     if (bytes < MIN_SENT_BYTES) return;
     const { storage, node } = this.#ctx;
     this.#index.follow(topic);
-    const others = reachableNodes(storage).flatMap(({ id }) => (id === node.id ? [] : id));
-    void this.#service.callAll(others, { topicId: topic.id });
+    void this.#service.callAll(otherNodeIds(storage, node.id), { topicId: topic.id });
   }
 
   /** Null if the owner fails, is late or runs a release without the index. */

@@ -1,4 +1,4 @@
-import { reachableNodes, valueService } from '@robustmq/broker-common/internal';
+import { otherNodeIds, valueService } from '@robustmq/broker-common/internal';
 import { type BrokerContext, isStorageError } from '@robustmq/core';
 
 const TIMEOUT_MS = 2000;
@@ -24,10 +24,7 @@ export class OtherNodes {
     const service = valueService<Request, [Answer]>(nodes, `rocketmq.${name}`);
     this.#unregisterServices.push(service.serve((request) => [answer(request)]));
     return {
-      nodes: () =>
-        reachableNodes(storage)
-          .map(({ id }) => id)
-          .filter((id) => id !== self.id),
+      nodes: () => otherNodeIds(storage, self.id),
       ask: async (node, request) => {
         try {
           return (await service.call(node, request, { timeoutMs: TIMEOUT_MS }))[0];
