@@ -11,6 +11,7 @@ import {
   type Topic,
 } from '@robustmq/core';
 import { SchemaCopies, servicesOf } from '@robustmq/core/internal';
+import { Lazy } from '../state/lazy.ts';
 import type { SchemaRegistry } from './registry.ts';
 import type { StoreOptions } from './store.ts';
 import { hasSchema } from './topic-subjects.ts';
@@ -21,7 +22,7 @@ export class Schemas implements SchemaCheck {
   readonly #options: StoreOptions;
   readonly #refused: Counter;
   readonly #timeouts: Counter;
-  #registry: Promise<SchemaRegistry> | undefined;
+  readonly #registry = new Lazy(() => this.#open());
   #copies: SchemaCopies | undefined;
   #used: UsedSchemas | undefined;
   readonly #closing = new AbortController();
@@ -38,17 +39,7 @@ export class Schemas implements SchemaCheck {
   /** @throws CLOSED, META_UNAVAILABLE */
   registry(): Promise<SchemaRegistry> {
     if (this.#closing.signal.aborted) return Promise.reject(new StorageError('CLOSED', 'the node is stopping'));
-    this.#registry ??= import('./registry.ts')
-      .then(({ SchemaRegistry }) => SchemaRegistry.open(this.#options))
-      .then((registry) => {
-        registry.records.onPlainValue = (topic, guid) => this.#used?.add(topic, guid);
-        return registry;
-      })
-      .catch((error: unknown) => {
-        this.#registry = undefined;
-        throw error;
-      });
-    return this.#registry;
+    return this.#registry.get();
   }
 
   /** From now on, each topic records which schemas have accepted its values without a schema id. */
@@ -63,7 +54,14 @@ export class Schemas implements SchemaCheck {
 
   async close(): Promise<void> {
     this.#closing.abort();
-    await (await this.#registry?.catch(() => undefined))?.close();
+    await (await this.#registry.opened())?.close();
+  }
+
+  async #open(): Promise<SchemaRegistry> {
+    const { SchemaRegistry } = await import('./registry.ts');
+    const registry = await SchemaRegistry.open(this.#options);
+    registry.records.onPlainValue = (topic, guid) => this.#used?.add(topic, guid);
+    return registry;
   }
 
   async #check(topic: Topic, records: readonly CheckedRecord[], client: SchemaClient | undefined): Promise<void> {

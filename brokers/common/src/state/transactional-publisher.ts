@@ -90,10 +90,7 @@ export class TransactionalPublisher<Out> {
   readonly #busy = new Set<string>();
   readonly #changed = new Condition();
   #isEnded = false;
-  #resolveEnded: () => void = () => {};
-  readonly #ended: Promise<void> = new Promise((resolve) => {
-    this.#resolveEnded = resolve;
-  });
+  readonly #ended = Promise.withResolvers<void>();
 
   /** `left`: the notes left by the log's previous owner. */
   constructor(options: TransactionalPublisherOptions<Out>, left: Iterable<TargetNote>) {
@@ -111,7 +108,7 @@ export class TransactionalPublisher<Out> {
    * be added meanwhile.
    */
   settle(): Promise<void> {
-    return Promise.race([this.#settle(), this.#ended]);
+    return Promise.race([this.#settle(), this.#ended.promise]);
   }
 
   add(publication: Publication<Out>): void {
@@ -125,7 +122,7 @@ export class TransactionalPublisher<Out> {
   /** Stops deciding transactions. @returns the undecided publications */
   end(): readonly Publication<Out>[] {
     this.#isEnded = true;
-    this.#resolveEnded();
+    this.#ended.resolve();
     const writers = [...this.#writers.values()];
     const left = [...writers.flatMap(({ inFlight }) => inFlight), ...this.#waiting.takeWhere(() => true)];
     for (const writer of writers) writer.inFlight = [];
@@ -332,7 +329,7 @@ export class TransactionalPublisher<Out> {
         // the topic was deleted, or another owner has ended the transaction
         if (isStorageError(error, 'PRODUCER_FENCED') || (isStorageError(error, 'TOPIC_UNKNOWN') && !error.retryable))
           return;
-        if (isStorageError(error, 'CLOSED')) return this.#ended;
+        if (isStorageError(error, 'CLOSED')) return this.#ended.promise;
         if (!isLogged && clock.monotonic() - since > WARN_AFTER_MS) {
           isLogged = true;
           logger.warn({ shard: key, err: error }, 'cannot end a transaction yet; readers of the shard are blocked');

@@ -214,11 +214,9 @@ class Membership implements GroupMembership {
     this.#positions = positions;
     this.startEpochs = subscription.startEpochs;
     this.#options = options;
-    let started = (): void => {};
-    this.started = new Promise((resolve) => {
-      started = resolve;
-    });
-    void this.#run(started);
+    const started = Promise.withResolvers<void>();
+    this.started = started.promise;
+    void this.#run(started.resolve);
   }
 
   get id(): string {
