@@ -5,7 +5,7 @@ import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
 import { extensionsIn } from '../queue/unapplied.ts';
 import { CONSISTENT_HASH, ROUTINGS, type Routing } from './entries.ts';
 import { comparable, textOf } from './fields.ts';
-import { describeResource } from './refusals.ts';
+import { describeResource, preconditionFailed } from './refusals.ts';
 import { HASH_PROPERTIES, MAX_WEIGHT } from './routers/consistent-hash.ts';
 import { MATCH_MODES } from './routers/headers.ts';
 
@@ -142,8 +142,4 @@ function formatField(field: FieldValue): string {
 
 function inequivalent(what: string, name: string, received: string, current: string): AmqpError {
   return preconditionFailed(`inequivalent arg '${name}' for ${what}: received ${received} but current is ${current}`);
-}
-
-function preconditionFailed(why: string): AmqpError {
-  return new AmqpError('PRECONDITION_FAILED', why);
 }

@@ -14,7 +14,7 @@ import type { DirectReplies } from './direct-replies.ts';
 import { FanOutBatches } from './fanout-batches.ts';
 import { FanOutSink, type Outcome } from './fanout-sink.ts';
 import { InstanceFlow } from './instance-flow.ts';
-import { asAmqpError, describeResource, notFound } from './refusals.ts';
+import { asAmqpError, describeResource, notFound, preconditionFailed } from './refusals.ts';
 import { isReplyQueue, REPLY_TO } from './reply-names.ts';
 import { through } from './rights.ts';
 import { type Destinations, KEY_HEADERS, keysOf, route } from './route.ts';
@@ -386,8 +386,4 @@ function* groupByQueue(batch: readonly FanOut[]): Steps<Map<KnownQueue, FanOut[]
 function outcomeOf(error: unknown): Outcome {
   if (error instanceof SchemaMismatch) return preconditionFailed(error.message);
   return isStorageError(error) && error.retryable ? 'refused' : asAmqpError(error);
-}
-
-function preconditionFailed(why: string): AmqpError {
-  return new AmqpError('PRECONDITION_FAILED', why);
 }

@@ -32,6 +32,10 @@ export function defaultExchangeError(): AmqpError {
   return new AmqpError('ACCESS_REFUSED', 'operation not permitted on the default exchange');
 }
 
+export function preconditionFailed(why: string): AmqpError {
+  return new AmqpError('PRECONDITION_FAILED', why);
+}
+
 export function vhostDeletedError(vhost: string): AmqpError {
   return new AmqpError('CONNECTION_FORCED', `vhost '${vhost}' is deleted`);
 }
