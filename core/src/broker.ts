@@ -3,7 +3,6 @@
  * It accesses topics and shards through {@link StorageAdapter} and never imports an engine. The files in `broker/`
  * describe the optional parts.
  */
-
 import type { StorageAdapter } from './adapter.ts';
 import type { AccessControl, Authenticator, Authorizer } from './broker/access.ts';
 import type { ConnectedClients } from './broker/clients.ts';

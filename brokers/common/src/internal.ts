@@ -72,7 +72,7 @@ export { otherNodeIds, reachableNodes } from './net/reachable-nodes.ts';
 export { runSteps, type Steps } from './net/steps.ts';
 export { TickBudget } from './net/tick-budget.ts';
 export { TimeBudget } from './net/time-budget.ts';
-export { loadTlsFiles, type TlsFiles, type TlsWatch } from './net/tls-files.ts';
+export { loadTlsFiles, type TlsWatch } from './net/tls-files.ts';
 export { deadLetterAuthorAnnotation, hasDeadLetterAuthor } from './queue/dead-letter-author.ts';
 export { holdsEarlyDeadLetters, LEAVES_QUEUE_ANNOTATION } from './queue/dead-letters.ts';
 export { firstRecords, mergeByAge, peekShards } from './queue/peek.ts';

@@ -2,7 +2,6 @@
  * Keeps a copy of the schema registry's rows next to the manifests, because records name their schemas by id. The copy
  * is the CRC32C of the rest as a u32, a line with its time, and for each row a line with its key and base64 value.
  */
-
 import { crc32c } from '@node-rs/crc32';
 import type { ArchiveReader } from '../engine.ts';
 import type { Meta } from '../meta/port.ts';

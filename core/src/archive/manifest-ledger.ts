@@ -3,7 +3,6 @@
  * is written, so that two processes never write different bytes under one number. The row is read before the chains,
  * and each change fails if another node has changed it since. So a higher number never has older contents.
  */
-
 import type { Meta } from '../meta/port.ts';
 import { StorageError } from '../runtime/errors.ts';
 import type { Random } from '../runtime/world.ts';

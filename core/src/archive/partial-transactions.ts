@@ -2,7 +2,6 @@
  * Finds the committed transactions that an archive has only in part, and hides them. See
  * docs/reference/features/archive-format.md.
  */
-
 import { type Link, type LinkedCommit, linkedCommitOf, UNKNOWN_END } from '../batch/transactions/control-batch.ts';
 import type { ArchiveReader } from '../engine.ts';
 import { Pace } from '../runtime/async/pace.ts';

@@ -1,5 +1,4 @@
 /** Runs one forecast of a restore at a time, and keeps the last result for metrics and warnings. */
-
 import type { StorageProblem } from '../engine/status.ts';
 import type { ArchiveReader } from '../engine.ts';
 import type { StoreEvent } from '../guard/lease/store-lease.ts';

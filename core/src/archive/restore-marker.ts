@@ -1,5 +1,4 @@
 /** The Meta row that marks a restore of an archive or a snapshot as in progress. */
-
 import type { Meta, MetaCommitResult } from '../meta/port.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import type { MetaWriter } from '../recovery/write-plan.ts';

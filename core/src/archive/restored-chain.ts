@@ -1,5 +1,4 @@
 /** Rebuilds a shard's chain from an archive alone. Pure. */
-
 import { type HeadRow, NEW_HEAD, type SegmentRow } from '../chain/chain.ts';
 import { type ChainPlan, gapRow, planSkip, type ShardRef } from '../recovery/chain-plan.ts';
 import { skipsFor } from '../recovery/skips.ts';

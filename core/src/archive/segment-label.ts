@@ -1,5 +1,4 @@
 /** What an engine stores with a segment's first append, so that a restore can place it without a manifest. */
-
 import { headCodec, headKey } from '../chain/chain.ts';
 import type { Meta } from '../meta/port.ts';
 import type { Clock } from '../runtime/world.ts';

@@ -2,7 +2,6 @@
  * Delayed delivery: one service per node, onto which each protocol maps its own feature. See
  * docs/reference/features/delayed-messages.md.
  */
-
 import type { Shard, Topic } from '../adapter.ts';
 import type { RecordToWrite } from '../batch/record-types.ts';
 import type { Principal } from './access.ts';

@@ -1,5 +1,4 @@
 /** How a broker makes its queues visible in the metrics, the Admin API, the command line and the dashboard. */
-
 import type { StoredRecord } from '../batch/records.ts';
 import type { Resource } from './access.ts';
 

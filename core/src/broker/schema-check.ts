@@ -1,5 +1,4 @@
 /** Validates records against their topic's schemas. The node implements it, and every write path calls it. */
-
 import type { Topic } from '../adapter.ts';
 import type { RecordToWrite } from '../batch.ts';
 import { StorageError } from '../runtime/errors.ts';

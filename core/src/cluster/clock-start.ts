@@ -1,5 +1,4 @@
 /** How a starting node learns the cluster's time before it uses it. */
-
 import { registeredNodes } from '../membership/cluster.ts';
 import { HEARTBEATS, heartbeatCodec } from '../membership/rows.ts';
 import type { Meta } from '../meta/port.ts';

@@ -1,5 +1,4 @@
 /** Computes the impact of stopping or removing a node on quorums and replicas, from Meta's current rows. */
-
 import { countMachines, hasRole, type RegisteredNode } from '../broker/roles.ts';
 import type { SegmentRow } from '../chain/chain.ts';
 import type { SegmentReplicas } from '../engine.ts';

@@ -1,5 +1,4 @@
 /** How disposable brokers leave a cluster. */
-
 import type { Cluster } from '../membership/cluster.ts';
 import { DEFAULT_REMOVE_AFTER_MS, deleteRowsOf, removeDisposable } from '../membership/disposable-rows.ts';
 import type { NodeRow } from '../membership/rows.ts';

@@ -1,5 +1,4 @@
 /** Warnings about nodes that share a machine, and so add less redundancy than they appear to. */
-
 import { countMachines, hasRole } from '../broker/roles.ts';
 import type { StorageProblem } from '../engine/status.ts';
 import type { QuorumOptions } from './quorums.ts';

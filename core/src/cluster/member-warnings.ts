@@ -1,5 +1,4 @@
 /** Warnings about members that are being replaced. */
-
 import { hasRole } from '../broker/roles.ts';
 import type { StorageProblem } from '../engine/status.ts';
 import type { Cluster } from '../membership/cluster.ts';

@@ -1,7 +1,6 @@
 /**
  * The commands that drain and remove a node. Neither loses data or stops the cluster unless the operator accepts that.
  */
-
 import { removeDisposable } from '../membership/disposable-rows.ts';
 import { NODES, type NodeRow, nodeCodec } from '../membership/rows.ts';
 import { RobustError, StorageError } from '../runtime/errors.ts';

@@ -2,7 +2,6 @@
  * The shards in use on this node. They are created on first use, opened and closed as their owner changes, and
  * announced to followers.
  */
-
 import type { ShardFollower, ShardOwner, Topic, TopicEvent } from '../adapter.ts';
 import { readStoredEpochs } from '../chain/stored-epochs.ts';
 import { notOwner, ownerDown, ownerUnknown } from '../membership/errors.ts';

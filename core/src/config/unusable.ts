@@ -1,7 +1,6 @@
 /**
  * Finds values that match their schema but cannot work. The `check` command fails on them; `start` warns and continues.
  */
-
 import { hasMinimumDuration } from '../guard/minimum-duration.ts';
 import { RobustError } from '../runtime/errors.ts';
 import { globMatches } from '../settings/settings.ts';

@@ -1,5 +1,4 @@
 /** The row in Meta that lists the features that a cluster or a single node uses. */
-
 import type { Meta } from '../meta/port.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { rowsOf } from '../meta/rows-of.ts';

@@ -1,5 +1,4 @@
 /** The age of copied records. Kafka counts it from their timestamps, and a source of ours from their arrival. */
-
 import type { Topic } from '../adapter.ts';
 import type { BatchHeader } from '../batch/header.ts';
 import type { SegmentRow } from '../chain/chain.ts';

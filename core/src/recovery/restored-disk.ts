@@ -3,7 +3,6 @@
  * it. The consumers' positions are on other nodes and may be further on, so they would skip new records that reuse the
  * lost offsets. Each such shard therefore continues after an offset gap.
  */
-
 import {
   CHAINS,
   chainPrefix,

@@ -3,7 +3,6 @@
  * Meta therefore keeps a position that the log had made durable. A log that ends below it has lost records, and its
  * shards continue after an offset gap. A log never does so after a crash.
  */
-
 import { rowCodec } from '../meta/row.ts';
 import { Loop } from '../runtime/async/loop.ts';
 import { isStorageError } from '../runtime/errors.ts';

@@ -1,5 +1,4 @@
 /** The archives of a snapshot's cluster, as they are at the time of the restore. */
-
 import { withAppendedSegments } from '../archive/appended-segments.ts';
 import { type JoinedShard, type JoinedTopic, joinTiers, segmentsIn, tierLookup } from '../archive/join-tiers.ts';
 import { withReplacedQueue, withStartAtCut } from '../archive/later-consumers.ts';

@@ -2,7 +2,6 @@
  * The rows of Iceberg tables in a snapshot. Only a takeover restores them, because two clusters cannot share a table.
  * The node then rewinds each table's files to its row: see `tables/src/rewind.ts`.
  */
-
 import { chainPrefix, headCodec, headKey, NEW_HEAD, segmentCodec } from '../chain/chain.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowCodec } from '../meta/row.ts';

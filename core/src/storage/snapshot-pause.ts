@@ -2,7 +2,6 @@
  * The work that a node pauses while a snapshot is taken. Every pause times out, because the node that requested it may
  * have died.
  */
-
 import type { SegmentRow } from '../chain/chain.ts';
 import { sleep } from '../runtime/async/sleep.ts';
 import { deletionTime } from '../runtime/deletion-clock.ts';

@@ -2,7 +2,6 @@
  * The segments that no topic has any more, but that their engine has not been asked to delete yet. This lasts while a
  * manifest lists them, and so for as long as their store is down.
  */
-
 import { segmentCodec } from '../chain/chain.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';

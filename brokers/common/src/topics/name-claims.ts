@@ -1,5 +1,4 @@
 /** Protocols share one set of topic names. A user who creates a name gets only the traffic that its rights cover. */
-
 import type { Authorizer, Principal, Resource, StorageAdapter, Topic, TopicOverrides } from '@robustmq/core';
 import { servicesOf, wouldAllow } from '@robustmq/core/internal';
 import { DERIVED_PREFIX } from './configured-topics.ts';

@@ -3,7 +3,6 @@
  * shards that have new records and moves them together, so that they share objects. Only a shard with unarchived
  * records is registered, so an idle node has no timer.
  */
-
 import type { SegmentRow } from '../../chain/chain.ts';
 import { Lanes } from '../../runtime/async/lanes.ts';
 import { Semaphore } from '../../runtime/async/semaphore.ts';

@@ -1,5 +1,4 @@
 /** One process's right to change a store outside its data directory (docs/decisions/100-store-generations.md). */
-
 import type { FollowedRows } from '../../meta/followed-rows.ts';
 import { Condition } from '../../runtime/async/condition.ts';
 import { Loop } from '../../runtime/async/loop.ts';

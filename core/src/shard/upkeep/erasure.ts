@@ -6,7 +6,6 @@
  * - The log start is inside a segment. The copy has only the records from there on.
  * - A segment shares an object with deleted data. The copy gets its own object, so that the shared one can be deleted.
  */
-
 import { nextOffset } from '../../batch/header.ts';
 import type { HeadRow, SegmentRow } from '../../chain/chain.ts';
 import { Pace } from '../../runtime/async/pace.ts';

@@ -2,7 +2,6 @@
  * Finds a shard's lost or damaged segments while they still have a copy, and stores them again. It never gives up a
  * record: only an operator does (give-up.ts).
  */
-
 import { indexAtOrBelow, type SegmentRow } from '../../chain/chain.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { isStorageError, type StorageError } from '../../runtime/errors.ts';

@@ -2,7 +2,6 @@
  * Replaces a lost or damaged segment with what can be read from it and from its copies. Each readable range becomes a
  * segment, and each of the others an offset gap. One commit swaps them in, as in rewrite.ts.
  */
-
 import { abortedIn, type BegunTransaction } from '../../batch/transactions/aborted.ts';
 import { epochStarts, type SegmentRow } from '../../chain/chain.ts';
 import { onInstance } from '../../chain/replacement.ts';

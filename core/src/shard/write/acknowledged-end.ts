@@ -2,7 +2,6 @@
  * The end of an open segment is only in memory and in its store. Once the store has failed, Meta gets it too, so that a
  * later process or owner notices if the store has gone back in time, and does not assign those offsets again.
  */
-
 import type { SegmentRow } from '../../chain/chain.ts';
 import { StorageError } from '../../runtime/errors.ts';
 import type { LogView } from '../log-view.ts';

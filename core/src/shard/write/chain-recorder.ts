@@ -3,7 +3,6 @@
  * No append waits for this: rows for the next segments are prepared in advance, offsets are reserved for a period of
  * time, and sealed rows are included in the next commit. Appends therefore continue during a short Meta outage.
  */
-
 import { type HeadRow, type SegmentRow, segmentId } from '../../chain/chain.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
 import { isStorageError } from '../../runtime/errors.ts';

@@ -4,7 +4,6 @@
  *
  * A store that refuses deletions collects expired snapshots without limit, so only the oldest of those are tracked.
  */
-
 import { Pace } from '../../runtime/async/pace.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { errorMessage } from '../../runtime/error-message.ts';

@@ -5,7 +5,6 @@
  *
  * The commit to Meta fails if another node has taken the schedule over, so only one node ever prunes.
  */
-
 import { isDeepStrictEqual } from 'node:util';
 import type { BlobStore } from '../../engine.ts';
 import { sleep } from '../../runtime/async/sleep.ts';

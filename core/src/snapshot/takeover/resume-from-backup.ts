@@ -2,7 +2,6 @@
  * Lets a backup of Meta continue in stores that the original has changed since. Segments that were merged, moved or
  * sealed meanwhile are found through the newest manifests. It runs before any shard is opened, and can be repeated.
  */
-
 import { withAppendedSegments } from '../../archive/appended-segments.ts';
 import { readSchemas } from '../../archive/archived-schemas.ts';
 import { joinTiers, tierLookup } from '../../archive/join-tiers.ts';

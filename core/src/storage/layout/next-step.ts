@@ -1,5 +1,4 @@
 /** Predicts what happens next to a shard's segments, with the functions that tiering and retention use. */
-
 import { dueMove, scheduleOf, targetInstanceOf } from '../../archive/moves/tiering.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';

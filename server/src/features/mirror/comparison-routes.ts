@@ -1,5 +1,4 @@
 /** The routes that compare mirrors with their source. They need `alter`, since they load it under the node's login. */
-
 import type { ComparedTopic, Comparison, Finding, Selection } from '@robustmq/broker-kafka/internal/mirror';
 import { type JsonSchema, RobustError, StorageError } from '@robustmq/core';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';

@@ -1,5 +1,4 @@
 /** Queues of every kind in the whole cluster: their figures, their first messages, and purging. */
-
 import { newQueueCounters, unknownQueue } from '@robustmq/broker-common/internal';
 import { Pace, type QueueKey, RobustError, StorageError } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
