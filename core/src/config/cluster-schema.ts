@@ -1,7 +1,8 @@
 import type { JsonSchema } from '../runtime/json-schema.ts';
-import { type Draft, dotted, type Path } from './draft.ts';
+import { type Draft, valueIssue } from './draft.ts';
 import { NODE_INSECURE_SCHEMA } from './insecure-schema.ts';
 import type { ConfigIssue } from './issue.ts';
+import { HOST_PORT } from './schema-builders.ts';
 import { TLS_SCHEMA, type TlsValues } from './tls-schema.ts';
 
 /** `cluster` in the config: where the other nodes reach this one. */
@@ -36,9 +37,7 @@ export const CLUSTER_SCHEMA: JsonSchema = {
       description: 'Port for the other nodes; 0 picks a free port, which they discover automatically',
     },
     advertised: {
-      type: 'string',
-      format: 'host-port',
-      pattern: '^(\\[.+\\]|[^:]+):[0-9]+$',
+      ...HOST_PORT,
       description: 'host:port at which the other nodes reach this one, if it differs from host and port',
     },
     prices: {
@@ -72,17 +71,13 @@ export const CLUSTER_SCHEMA: JsonSchema = {
   },
 };
 
-/** Checks for invalid combinations of settings. */
-export function clusterIssues(draft: Draft, { host, advertised }: ClusterValues): ConfigIssue[] {
+/** Checks that the other nodes can connect to the address in a section of the configuration. */
+export function addressIssues(
+  draft: Draft,
+  section: 'cluster' | 'meta',
+  { host, advertised }: Pick<ClusterValues, 'host' | 'advertised'>,
+): ConfigIssue[] {
   if ((host !== '0.0.0.0' && host !== '::') || advertised !== undefined) return [];
-  const path: Path = ['cluster', 'host'];
-  return [
-    {
-      code: 'CONFIG_VALUE',
-      origin: draft.origin(path),
-      path: dotted(path),
-      message: `${host} is a wildcard address, which other nodes cannot connect to`,
-      hint: 'Also set cluster.advertised to host:port',
-    },
-  ];
+  const message = `${host} is a wildcard address, which other nodes cannot connect to`;
+  return [valueIssue(draft, [section, 'host'], message, `Also set ${section}.advertised to host:port`)];
 }

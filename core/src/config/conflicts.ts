@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { isLoopback } from '../runtime/loopback.ts';
 import { type ListenerValues, listenersOf, type Ports, portsOf } from './client-ports.ts';
 import type { ConfiguredBroker, ConfiguredEngine, CoreValues } from './config.ts';
-import { type Draft, dotted, type Path } from './draft.ts';
+import { type Draft, dotted, type Path, valueIssue } from './draft.ts';
 import type { ConfigIssue } from './issue.ts';
 
 /** Finds settings that are valid on their own but conflict with each other, and would make startup fail. */
@@ -65,16 +65,10 @@ function unauthenticatedListeners(draft: Draft, brokers: readonly ConfiguredBrok
     (listenersOf(config) ?? []).flatMap(({ host, tls, insecure }, at): ConfigIssue[] => {
       if (typeof host !== 'string' || isLoopback(host) || insecure === true || tls?.clientAuthorities !== undefined)
         return [];
-      const path: Path = [...own, 'listeners', at];
-      return [
-        {
-          code: 'CONFIG_VALUE',
-          origin: draft.origin(path),
-          path: dotted(path),
-          message: `anyone who reaches ${host} could read and write everything without authentication`,
-          hint: 'Set access.anonymous to refused and add users, set tls.clientAuthorities, or set insecure: true on a trusted network',
-        },
-      ];
+      const message = `anyone who reaches ${host} could read and write everything without authentication`;
+      const hint =
+        'Set access.anonymous to refused and add users, set tls.clientAuthorities, or set insecure: true on a trusted network';
+      return [valueIssue(draft, [...own, 'listeners', at], message, hint)];
     }),
   );
 }

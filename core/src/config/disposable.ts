@@ -1,14 +1,13 @@
 import type { CoreValues } from './config.ts';
-import { type Draft, dotted, type Path } from './draft.ts';
+import { type Draft, valueIssue } from './draft.ts';
 import type { ConfigIssue } from './issue.ts';
 
 /** Checks the settings that contradict `node.disposable`. */
 export function disposableIssues(draft: Draft, { node, roles, meta, engines }: CoreValues): ConfigIssue[] {
   if (node.disposable !== true) return [];
-  const path: Path = ['node', 'disposable'];
   const issues: ConfigIssue[] = [];
   const add = (message: string, hint: string): void =>
-    void issues.push({ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), message, hint });
+    void issues.push(valueIssue(draft, ['node', 'disposable'], message, hint));
   if (roles.join() !== 'broker')
     add('a disposable node keeps no state, so it can only have the role broker', 'Set roles: [broker]');
   if (draft.exactOrigin(['node', 'id']).kind !== 'default')

@@ -150,6 +150,12 @@ export function dotted(path: Path): string {
   return path.map((step, i) => (typeof step === 'number' ? `[${step}]` : `${i === 0 ? '' : '.'}${step}`)).join('');
 }
 
+/** An issue with the value at `path`, located where that value was set. */
+export function valueIssue(draft: Draft, path: Path, message: string, hint?: string): ConfigIssue {
+  const origin = draft.origin(path);
+  return { code: 'CONFIG_VALUE', origin, path: dotted(path), message, ...(hint !== undefined && { hint }) };
+}
+
 export function isObject(value: unknown): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

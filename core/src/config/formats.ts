@@ -5,7 +5,7 @@
 import type { JsonSchema } from '../runtime/json-schema.ts';
 import { isInternal } from '../settings/internal.ts';
 import { bindHostProblem, hostPortProblem, httpUrlProblem, type ValueProblem } from './addresses.ts';
-import { type Draft, dotted, isObject, type Path } from './draft.ts';
+import { type Draft, dotted, isObject, type Path, valueIssue } from './draft.ts';
 import { directoryProblem, inputFileProblem, outputFileProblem, pemFileProblem } from './files.ts';
 import type { ConfigIssue } from './issue.ts';
 import { printableValue } from './variables.ts';
@@ -44,8 +44,7 @@ export function formatIssues(draft: Draft, path: Path, schema: unknown, resolved
   if (problem === undefined) return [];
   const text = String(printableValue(draft, path));
   const subject = secret === true || MAY_HOLD_SECRET.test(text) ? 'the value' : JSON.stringify(text.slice(0, 200));
-  const message = `${subject} ${problem.message}`;
-  return [{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), ...problem, message }];
+  return [valueIssue(draft, path, `${subject} ${problem.message}`, problem.hint)];
 }
 
 /**

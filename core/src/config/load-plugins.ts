@@ -5,7 +5,7 @@ import { RobustError } from '../runtime/errors.ts';
 import type { JsonSchema } from '../runtime/json-schema.ts';
 import { type CheckedSettings, choosePlugin } from './choose-plugin.ts';
 import type { ConfiguredBroker, ConfiguredEngine, CoreValues } from './config.ts';
-import { Draft, dotted, isObject, type Json, type Path } from './draft.ts';
+import { Draft, dotted, isObject, type Json, type Path, valueIssue } from './draft.ts';
 import { inferUnits } from './infer-units.ts';
 import { type ConfigIssue, describeOrigin, failOn } from './issue.ts';
 import { applyPluginEnv } from './overrides.ts';
@@ -157,10 +157,7 @@ function checkByPlugin(
     return [];
   } catch (error) {
     if (!(error instanceof RobustError)) throw error;
-    const { hint } = error as RobustError;
-    const message = printableMessage(draft, path, (error as RobustError).message);
-    const issue: ConfigIssue = { code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), message };
-    return [hint === undefined ? issue : { ...issue, hint }];
+    return [valueIssue(draft, path, printableMessage(draft, path, error.message), error.hint)];
   }
 }
 
@@ -233,10 +230,9 @@ async function withConfigLocation<T>(draft: Draft, path: Path, run: () => Promis
     if (!(error instanceof RobustError)) throw error;
     const origin = draft.origin(path);
     const where = origin.kind === 'default' ? '' : `${describeOrigin(origin)}: `;
-    const known = error as RobustError;
-    throw new RobustError(known.code, `${where}${dotted(path)}: ${known.message}`, {
-      ...(known.hint === undefined ? {} : { hint: known.hint }),
-      cause: known.cause,
+    throw new RobustError(error.code, `${where}${dotted(path)}: ${error.message}`, {
+      ...(error.hint === undefined ? {} : { hint: error.hint }),
+      cause: error.cause,
     });
   }
 }

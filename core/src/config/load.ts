@@ -3,7 +3,7 @@ import { loadBroker, type PluginTable } from '../guard/plugin/load.ts';
 import { builtInUse } from '../guard/plugin/names.ts';
 import { didYouMean, suggest } from '../runtime/suggest.ts';
 import { namedInstances } from '../settings/settings.ts';
-import { clusterIssues } from './cluster-schema.ts';
+import { addressIssues } from './cluster-schema.ts';
 import type { Config, ConfiguredEngine, CoreValues } from './config.ts';
 import { findConflicts } from './conflicts.ts';
 import { disposableIssues } from './disposable.ts';
@@ -20,7 +20,7 @@ import {
   schemaOf,
 } from './load-plugins.ts';
 import { metaIssues } from './meta-schema.ts';
-import { applyEnv, applyFlag, applySet } from './overrides.ts';
+import { applyEnv, applySet } from './overrides.ts';
 import { readConfigFile } from './read-file.ts';
 import { CORE_SCHEMA } from './schema.ts';
 import { snapshotIssues, snapshotsOf } from './snapshots.ts';
@@ -60,7 +60,7 @@ export async function loadConfig(options: LoadConfigOptions): Promise<Config> {
   draft.unexpandedAdminPasswords.push(...unexpandedForms(draft.get(['access', 'adminPassword']), options.env));
   applyEnv(draft, options.env);
   for (const set of options.sets ?? []) applySet(draft, set);
-  if (options.data !== undefined) applyFlag(draft, `--data ${options.data}`, ['data'], options.data);
+  if (options.data !== undefined) draft.set(['data'], options.data, { kind: 'flag', text: `--data ${options.data}` });
   expandVariables(draft, options.env);
   for (const [key, value] of Object.entries(PREDEFINED)) draft.setDefault([key], value);
 
@@ -90,7 +90,7 @@ async function configOf(draft: Draft, file: string | undefined, options: LoadCon
     ...unknownEngines(draft, values),
     ...findConflicts(draft, values, engines, brokers),
     ...metaIssues(draft, meta),
-    ...clusterIssues(draft, cluster),
+    ...addressIssues(draft, 'cluster', cluster),
     ...disposableIssues(draft, values),
     ...sourceIssues(draft, values.sources),
     ...snapshotIssues(draft, values, engines),

@@ -1,9 +1,10 @@
 import type { JsonSchema } from '../runtime/json-schema.ts';
 import { hostPortProblem } from './addresses.ts';
-import { type Draft, dotted, type Path } from './draft.ts';
+import { addressIssues } from './cluster-schema.ts';
+import { type Draft, valueIssue } from './draft.ts';
 import { NODE_INSECURE_SCHEMA } from './insecure-schema.ts';
 import type { ConfigIssue } from './issue.ts';
-import { duration } from './schema-builders.ts';
+import { duration, HOST_PORT, pemFile } from './schema-builders.ts';
 
 /** `meta` in the config. */
 export interface MetaValues {
@@ -26,7 +27,7 @@ export interface MetaValues {
 const ADDRESS_LIST: JsonSchema = {
   type: 'array',
   maxItems: 16,
-  items: { type: 'string', format: 'host-port', pattern: '^(\\[.+\\]|[^:]+):[0-9]+$', description: 'host:port' },
+  items: { ...HOST_PORT, description: 'host:port' },
 };
 
 export const META_SCHEMA: JsonSchema = {
@@ -57,9 +58,7 @@ export const META_SCHEMA: JsonSchema = {
       description: 'For a Raft member: port for the other members',
     },
     advertised: {
-      type: 'string',
-      format: 'host-port',
-      pattern: '^(\\[.+\\]|[^:]+):[0-9]+$',
+      ...HOST_PORT,
       description: 'For a Raft member: host:port at which the other members reach it, if it differs from host and port',
     },
     insecure: NODE_INSECURE_SCHEMA,
@@ -110,17 +109,11 @@ export const META_SCHEMA: JsonSchema = {
       additionalProperties: false,
       description: 'For https. The files are read when the node starts.',
       properties: {
-        authorities: {
-          type: 'string',
-          format: 'pem-file',
-          description: 'PEM file with the certificate authorities trusted for etcd; the standard ones by default',
-        },
-        certificate: {
-          type: 'string',
-          format: 'pem-file',
-          description: 'PEM file with the client certificate of this node, if etcd requires one',
-        },
-        key: { type: 'string', format: 'pem-file', description: 'PEM file with its private key' },
+        authorities: pemFile(
+          'PEM file with the certificate authorities trusted for etcd; the standard ones by default',
+        ),
+        certificate: pemFile('PEM file with the client certificate of this node, if etcd requires one'),
+        key: pemFile('PEM file with its private key'),
       },
     },
   },
@@ -128,19 +121,14 @@ export const META_SCHEMA: JsonSchema = {
 
 /** Checks for invalid combinations of settings. */
 export function metaIssues(draft: Draft, values: MetaValues): ConfigIssue[] {
-  const { use, host, advertised, addrs = [], endpoints, user, password, tls } = values;
-  const issue = (name: string, message: string, hint: string): ConfigIssue[] => {
-    const path: Path = ['meta', ...name.split('.')];
-    return [{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), message, hint }];
-  };
+  const { use, addrs = [], endpoints, user, password, tls } = values;
+  const issue = (name: string, message: string, hint: string): ConfigIssue[] => [
+    valueIssue(draft, ['meta', name], message, hint),
+  ];
   if (use !== 'etcd' && endpoints.length > 0)
     return issue('endpoints', `has no effect while meta.use is ${use}`, 'Set meta.use to etcd');
-  if ((host === '0.0.0.0' || host === '::') && advertised === undefined)
-    return issue(
-      'host',
-      `${host} is a wildcard address, which other nodes cannot connect to`,
-      'Also set meta.advertised to host:port',
-    );
+  const unreachable = addressIssues(draft, 'meta', values);
+  if (unreachable.length > 0) return unreachable;
   if (use === 'etcd' && endpoints.length === 0)
     return issue('use', 'etcd needs endpoints', 'Set meta.endpoints to the URLs of its members');
   if (use === 'etcd' && addrs.length > 0)

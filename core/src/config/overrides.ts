@@ -74,11 +74,6 @@ export function applySet(draft: Draft, assignment: string): void {
   assign(draft, steps, assignment.slice(equals + 1), origin);
 }
 
-/** Sets a value that has a flag of its own, such as `--data`. */
-export function applyFlag(draft: Draft, flag: string, path: readonly string[], value: Json): void {
-  draft.set(path, value, { kind: 'flag', text: flag });
-}
-
 type Parse = (text: string, origin: Origin, path: string) => Json;
 
 function assign(draft: Draft, path: Path, text: string, origin: Origin, parse: Parse = parseValue): void {

@@ -4,7 +4,7 @@ import { dotted, isObject, type Json, type JsonObject, type Path } from './draft
 import { describeOrigin } from './issue.ts';
 import { redactUrl, SECRET_MASK } from './redact-url.ts';
 import { CORE_SCHEMA } from './schema.ts';
-import { printableValue } from './variables.ts';
+import { childrenOf, printableValue } from './variables.ts';
 
 export interface ConfigLine {
   /** `brokers.kafka.port` */
@@ -35,11 +35,7 @@ export function configLines(config: Config): ConfigLine[] {
   const { draft } = config;
   const lines: ConfigLine[] = [];
   const walk = (value: Json, path: Path): void => {
-    const entries: [string | number, Json][] = Array.isArray(value)
-      ? [...value.entries()]
-      : isObject(value)
-        ? Object.entries(value)
-        : [];
+    const entries = childrenOf(value);
     if (entries.length === 0 && path.length > 0) {
       const origin = describeOrigin(draft.exactOrigin(path));
       // a flag's origin includes its value

@@ -1,6 +1,10 @@
 /** Shorthands for the common kinds of settings. */
 import type { JsonSchema } from '../runtime/json-schema.ts';
 
+export const HOST_PORT: JsonSchema = { type: 'string', format: 'host-port', pattern: '^(\\[.+\\]|[^:]+):[0-9]+$' };
+
+export const pemFile = (description: string): JsonSchema => ({ type: 'string', format: 'pem-file', description });
+
 export const port = (fallback: number, what: string): JsonSchema => ({
   type: 'integer',
   minimum: 0,

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import type { Config, ConfiguredEngine, CoreValues } from './config.ts';
-import type { Draft } from './draft.ts';
+import { type Draft, valueIssue } from './draft.ts';
 import type { ConfigIssue } from './issue.ts';
 
 /** `from` is the directory against which a relative path is resolved. */
@@ -13,23 +13,17 @@ export function snapshotIssues(
   { snapshots: { dir, engine, every, keep, copyArchives } = {} }: CoreValues,
   engines: readonly ConfiguredEngine[],
 ): ConfigIssue[] {
-  const about = (key: string) =>
-    ({ code: 'CONFIG_VALUE', origin: draft.origin(['snapshots', key]), path: `snapshots.${key}` }) as const;
+  const issue = (key: string, message: string, hint: string): ConfigIssue[] => [
+    valueIssue(draft, ['snapshots', key], message, hint),
+  ];
   if (every !== undefined && (dir ?? engine) === undefined)
-    return [
-      { ...about('every'), message: 'snapshots have no location', hint: 'Set snapshots.engine or snapshots.dir' },
-    ];
-  if (every === undefined && (keep ?? copyArchives) !== undefined)
-    return [
-      {
-        ...about(keep === undefined ? 'copyArchives' : 'keep'),
-        message: 'it applies only to scheduled snapshots',
-        hint: 'Set snapshots.every, such as 1m',
-      },
-    ];
+    return issue('every', 'snapshots have no location', 'Set snapshots.engine or snapshots.dir');
+  if (every === undefined && (keep ?? copyArchives) !== undefined) {
+    const key = keep === undefined ? 'copyArchives' : 'keep';
+    return issue(key, 'it applies only to scheduled snapshots', 'Set snapshots.every, such as 1m');
+  }
   if (engine === undefined) return [];
-  const at = about('engine');
-  if (dir !== undefined) return [{ ...at, message: 'snapshots.dir is also set', hint: 'Set one of the two' }];
+  if (dir !== undefined) return issue('engine', 'snapshots.dir is also set', 'Set one of the two');
   const snapshotEngines = engines
     .filter(({ definition, clash }) => (definition.openBlobs ?? clash?.builtIn?.definition.openBlobs) !== undefined)
     .map(({ name }) => name);
@@ -38,5 +32,5 @@ export function snapshotIssues(
     snapshotEngines.length > 0
       ? `Use one of: ${snapshotEngines.join(', ')}`
       : 'Add an instance of s3 or azure, or set snapshots.dir';
-  return [{ ...at, message: `"${engine}" is not an engine instance that can store snapshots`, hint }];
+  return issue('engine', `"${engine}" is not an engine instance that can store snapshots`, hint);
 }

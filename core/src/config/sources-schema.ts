@@ -1,7 +1,7 @@
 import type { JsonSchema } from '../runtime/json-schema.ts';
-import { type Draft, dotted } from './draft.ts';
+import { type Draft, valueIssue } from './draft.ts';
 import type { ConfigIssue } from './issue.ts';
-import { duration } from './schema-builders.ts';
+import { duration, HOST_PORT, pemFile } from './schema-builders.ts';
 
 /** A Kafka cluster whose topics are mirrored. */
 export interface SourceConfig {
@@ -44,7 +44,6 @@ const patterns = (description: string): JsonSchema => ({
   description,
 });
 
-const pemFile = (description: string): JsonSchema => ({ type: 'string', format: 'pem-file', description });
 const AUTHORITIES = pemFile('PEM file with the trusted certificate authorities; the standard ones by default');
 const USER: JsonSchema = { type: 'string', minLength: 1, description: 'User name' };
 const PASSWORD: JsonSchema = { type: 'string', secret: true, description: 'Password of the user' };
@@ -58,7 +57,7 @@ export const SOURCE_SCHEMA: JsonSchema = {
       type: 'array',
       minItems: 1,
       maxItems: 100,
-      items: { type: 'string', format: 'host-port', pattern: '^(\\[.+\\]|[^:]+):[0-9]+$' },
+      items: HOST_PORT,
       description: 'Bootstrap servers, each as host:port',
     },
     topics: patterns(
@@ -128,10 +127,9 @@ export function sourcesOf(sources: SourcesValues): SourceConfig[] {
 /** Checks for invalid combinations of settings. */
 export function sourceIssues(draft: Draft, sources: SourcesValues = {}): ConfigIssue[] {
   return Object.entries(sources).flatMap(([name, { tls, schemaRegistry, topics, groups }]) => {
-    const issue = (key: string, message: string, hint: string): ConfigIssue[] => {
-      const path = ['sources', name, key];
-      return [{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), message, hint }];
-    };
+    const issue = (key: string, message: string, hint: string): ConfigIssue[] => [
+      valueIssue(draft, ['sources', name, key], message, hint),
+    ];
     for (const [key, list] of Object.entries({ topics: [topics].flat(), groups: [groups].flat() }))
       if (list.length > 0 && list.every((pattern) => pattern.startsWith('!')))
         return issue(key, 'has only exclusions, so it selects nothing', 'Add what to include: ["*", "!test-*"]');

@@ -6,7 +6,7 @@ import { RobustError } from '../runtime/errors.ts';
 import { globMatches } from '../settings/settings.ts';
 import { checkPolicyPart } from '../topics/check-policy.ts';
 import type { Config } from './config.ts';
-import { dotted, type Path } from './draft.ts';
+import { type Path, valueIssue } from './draft.ts';
 import { formatIssues } from './formats.ts';
 import type { ConfigIssue } from './issue.ts';
 import { CORE_SCHEMA } from './schema.ts';
@@ -48,13 +48,6 @@ function topicRuleIssues({
       },
     ]),
   );
-  const issue = (path: Path, message: string, hint?: string): ConfigIssue => ({
-    code: 'CONFIG_VALUE',
-    origin: draft.origin(path),
-    path: dotted(path),
-    message,
-    ...(hint === undefined ? {} : { hint }),
-  });
   const policyIssues = (path: Path, overrides: Parameters<typeof checkPolicyPart>[0]): ConfigIssue[] => {
     try {
       checkPolicyPart(overrides, policy, {
@@ -64,8 +57,7 @@ function topicRuleIssues({
       return [];
     } catch (error) {
       if (!(error instanceof RobustError)) throw error;
-      const { message, hint } = error as RobustError;
-      return [issue(path, message, hint)];
+      return [valueIssue(draft, path, error.message, error.hint)];
     }
   };
   const defaults = policyIssues(['defaults'], {});
@@ -74,7 +66,8 @@ function topicRuleIssues({
     ...policy.rules.flatMap(({ match, overrides }, at): ConfigIssue[] => {
       const path: Path = ['topics', at];
       const unmatchable = whyNeverMatches(match, policy.rules.slice(0, at));
-      if (unmatchable !== undefined) return [issue([...path, 'match'], unmatchable.message, unmatchable.hint)];
+      if (unmatchable !== undefined)
+        return [valueIssue(draft, [...path, 'match'], unmatchable.message, unmatchable.hint)];
       // an error in the defaults is reported only once
       return defaults.length > 0 ? [] : policyIssues(path, overrides);
     }),

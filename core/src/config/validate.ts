@@ -49,10 +49,9 @@ const MAX_REPORTED = 100;
 /** Like `validatePart`, for plain data such as a request body. Converts strings to their types in place. */
 export function validateData(data: Json, schema: JsonSchema): { readonly path: string; readonly message: string }[] {
   const validate = compile(schema);
-  const holder: { root: Json } = { root: data };
   applyTypes(schema, data, (inner, value) => {
     const last = inner.at(-1);
-    let at: Json | undefined = holder.root;
+    let at: Json | undefined = data;
     for (const step of inner.slice(0, -1))
       at = Array.isArray(at) ? at[Number(step)] : isObject(at) ? at[step] : undefined;
     if (Array.isArray(at)) at[Number(last)] = value;

@@ -1,7 +1,6 @@
 /** `${NAME}` and `${NAME:-default}` in the values of a configuration file. */
 import {
   type Draft,
-  dotted,
   type Expansion,
   isObject,
   type Json,
@@ -9,6 +8,7 @@ import {
   type Problem,
   pointer,
   put,
+  valueIssue,
 } from './draft.ts';
 import type { ConfigIssue } from './issue.ts';
 
@@ -54,9 +54,7 @@ export function expandVariables(draft: Draft, env: Environment): void {
 /** The references that could not be expanded, except in brokers that are disabled. */
 export function variableIssues(draft: Draft): ConfigIssue[] {
   return draft.expansions.flatMap(({ path, problem }): ConfigIssue[] =>
-    problem === undefined || isDisabled(draft, path)
-      ? []
-      : [{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), ...problem }],
+    problem === undefined || isDisabled(draft, path) ? [] : [valueIssue(draft, path, problem.message, problem.hint)],
   );
 }
 
@@ -67,7 +65,7 @@ export function variableIssues(draft: Draft): ConfigIssue[] {
 export function variableWarnings(draft: Draft): ConfigIssue[] {
   return draft.unbraced
     .filter((path) => !isDisabled(draft, path))
-    .map((path) => ({ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), ...NEEDS_BRACES }));
+    .map((path) => valueIssue(draft, path, NEEDS_BRACES.message, NEEDS_BRACES.hint));
 }
 
 function isDisabled(draft: Draft, [section, name = '']: Path): boolean {
