@@ -40,29 +40,20 @@ export interface LoadedPlugin<Definition> {
 
 /** @throws RobustError with one of {@link PLUGIN_CODES} */
 export async function loadEngine(use: string, options: LoadOptions): Promise<LoadedPlugin<EngineDefinition>> {
-  const { value, source } = await load('engine', use, options);
-  checkDefinition('engine', value, { use, source, wanted: ENGINE_API_VERSION, table: options.table });
-  // checkDefinition has validated every field
-  return { definition: value as unknown as EngineDefinition, source: source.text, url: urlOf(source) };
+  return await load('engine', ENGINE_API_VERSION, use, options);
 }
 
 /** @throws RobustError with one of {@link PLUGIN_CODES} */
 export async function loadBroker(use: string, options: LoadOptions): Promise<LoadedPlugin<BrokerDefinition>> {
-  const { value, source } = await load('broker', use, options);
-  checkDefinition('broker', value, { use, source, wanted: BROKER_API_VERSION, table: options.table });
-  // checkDefinition has validated every field
-  return { definition: value as unknown as BrokerDefinition, source: source.text, url: urlOf(source) };
+  return await load('broker', BROKER_API_VERSION, use, options);
 }
 
-function urlOf(source: PluginSource): string | undefined {
-  return source.kind === 'first-party' ? undefined : source.url;
-}
-
-async function load(
+async function load<Definition>(
   kind: PluginKind,
+  apiVersion: number,
   use: string,
   options: LoadOptions,
-): Promise<{ value: Record<string, unknown>; source: PluginSource }> {
+): Promise<LoadedPlugin<Definition>> {
   const source = resolvePlugin(kind, use, options);
   let module: unknown;
   try {
@@ -80,16 +71,18 @@ async function load(
       },
     );
   }
-  return { value: definitionOf(kind, use, source, module), source };
+  const value = definitionOf(kind, use, source, module);
+  checkDefinition(kind, value, { use, source, wanted: apiVersion, table: options.table });
+  const url = source.kind === 'first-party' ? undefined : source.url;
+  // checkDefinition has validated every field
+  return { definition: value as Definition, source: source.text, url };
 }
 
 /** A top-level await in a plug-in may never settle. Node would then exit silently with code 13, or hang forever. */
 async function withImportTimeout(importing: Promise<unknown> | undefined): Promise<unknown> {
-  let end = (): void => {};
-  const timedOut = new Promise<never>((_, reject) => {
-    // reject on the next iteration, which keeps the process alive to handle the error
-    end = () => void setImmediate(() => reject(new Error('its import never ends (a top-level await?)')));
-  });
+  const { promise: timedOut, reject } = Promise.withResolvers<never>();
+  // reject on the next iteration, which keeps the process alive to handle the error
+  const end = (): void => void setImmediate(() => reject(new Error('its import never ends (a top-level await?)')));
   const timer = systemClock.timer(IMPORT_TIMEOUT_MS, end);
   // `beforeExit` means that the event loop is empty, so nothing can settle the import any more
   process.once('beforeExit', end);
