@@ -14,10 +14,10 @@ export async function createSyncFileSystem(options: Options): Promise<SyncFileSy
   const under = await module.createSyncFileSystem(options.under.options);
   const log = new RecordedLog(options.log);
   const files = new Map<number, { readonly file: number; readonly synced: boolean }>();
-  const record = <T>(call: RecordedCall, work: () => T, pieces?: readonly Uint8Array[]): T => {
+  const record = <T>(call: RecordedCall, work: (op: number) => T, pieces?: readonly Uint8Array[]): T => {
     const op = log.begin(call, pieces);
     try {
-      const result = work();
+      const result = work(op);
       log.end(op, false);
       return result;
     } catch (error) {
@@ -28,18 +28,12 @@ export async function createSyncFileSystem(options: Options): Promise<SyncFileSy
   const fileOf = (fd: number): { readonly file: number; readonly synced: boolean } =>
     files.get(fd) ?? { file: -1, synced: false };
   return {
-    open: (path, flags) => {
-      const op = log.begin({ does: 'open', path, flags });
-      try {
+    open: (path, flags) =>
+      record({ does: 'open', path, flags }, (op) => {
         const fd = under.open(path, flags);
-        log.end(op, false);
         files.set(fd, { file: op, synced: flags.endsWith('ds') });
         return fd;
-      } catch (error) {
-        log.end(op, true);
-        throw error;
-      }
-    },
+      }),
     read: (fd, into, position) => under.read(fd, into, position),
     writev: (fd, buffers, position) => {
       const length = buffers.reduce((sum, { length: bytes }) => sum + bytes, 0);
