@@ -1,4 +1,4 @@
-import { type JsonSchema, RobustError } from '@robustmq/core';
+import { RobustError } from '@robustmq/core';
 import { errorToJson, FirstCluster, readOrigin, StoreLeases, servicesOf } from '@robustmq/core/internal';
 import type { SnapshotManifest, TakeProgress } from '@robustmq/core/snapshot';
 import type { FastifyInstance } from 'fastify';
@@ -6,6 +6,7 @@ import { allow } from '../../admin/allow.ts';
 import { reportChange } from '../../admin/audit-changes.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import type { ErrorBody } from '../../admin/errors.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { SNAPSHOTS } from '../../admin/paths.ts';
 import { clientGoneSignal, type ResponseStream, responseStream } from '../../admin/response-stream.ts';
@@ -14,15 +15,11 @@ import { monitorBackup } from './monitoring.ts';
 import { NodeSnapshots } from './node-snapshots.ts';
 
 /** The request cannot choose a location; only the configuration does. */
-const CREATE_SNAPSHOT: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  properties: {
-    name: { type: 'string', description: 'Defaults to the current time' },
-    full: { type: 'boolean', description: 'Read and store everything again' },
-    progress: { type: 'boolean', description: 'Stream JSON lines: progress updates, then the snapshot or an error' },
-  },
-};
+const CREATE_SNAPSHOT = objectSchema([], {
+  name: { type: 'string', description: 'Defaults to the current time' },
+  full: { type: 'boolean', description: 'Read and store everything again' },
+  progress: { type: 'boolean', description: 'Stream JSON lines: progress updates, then the snapshot or an error' },
+});
 
 export type SnapshotJson = Omit<
   SnapshotManifest,

@@ -15,7 +15,7 @@ import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { notReady } from '../../admin/errors.ts';
 import { withAbsentOwners } from '../../admin/node-reports.ts';
-import { documented } from '../../admin/openapi.ts';
+import { type ByName, documented } from '../../admin/openapi.ts';
 import { TOPICS } from '../../admin/paths.ts';
 import { parseCount, parseLimit } from '../../admin/query.ts';
 import { type StoragePrices, storagePrices, storedCost } from '../cost/prices.ts';
@@ -52,10 +52,7 @@ export interface TierJson extends Pick<InstanceLayout, 'instance' | 'bytes' | 's
 const MAX_SHARDS = 100;
 const SEGMENTS_PER_PAGE = 10;
 
-type LayoutRequest = {
-  Params: { name: string };
-  Querystring: Partial<Record<'skip' | 'limit' | 'shard' | 'skipSegments', string>>;
-};
+type LayoutRequest = ByName & { Querystring: Partial<Record<'skip' | 'limit' | 'shard' | 'skipSegments', string>> };
 
 export function layoutRoutes(app: FastifyInstance, context: AdminContext): void {
   context.reports.serve(context, { layout: ownLayout });

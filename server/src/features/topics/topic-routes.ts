@@ -13,53 +13,35 @@ import {
   type TopicOverrides,
 } from '@robustmq/core';
 import { topicOverrides } from '@robustmq/core/config';
-import type { DescribedSegment } from '@robustmq/core/internal';
-import { holdOn, readerHoldsOn } from '@robustmq/core/internal';
+import { type DescribedSegment, holdOn, readerHoldsOn } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
-import { documented } from '../../admin/openapi.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
+import { type ByName, documented } from '../../admin/openapi.ts';
 import { TOPIC_SETTINGS, TOPICS } from '../../admin/paths.ts';
 import { parseCount } from '../../admin/query.ts';
 import { scheduleWarnings } from '../cost/topic-forecast.ts';
 import { moveWarnings } from './move-warnings.ts';
 import type { DeleteTopic } from './topic-extension.ts';
 
-const settings: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  properties: topicOverrides({ nullable: true }),
-};
+const settings = objectSchema([], topicOverrides({ nullable: true }));
 
 /** Request body schemas, used for validation and in the OpenAPI document. */
-const CREATE_TOPIC: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  required: ['name'],
-  properties: {
-    name: { type: 'string', minLength: 1, maxLength: 249 },
-    settings,
-    validateOnly: { type: 'boolean' },
-  },
-};
+const CREATE_TOPIC = objectSchema(['name'], {
+  name: { type: 'string', minLength: 1, maxLength: 249 },
+  settings,
+  validateOnly: { type: 'boolean' },
+});
 
-const ALTER_TOPIC: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  properties: {
-    settings,
-    allowWeakerDurability: { type: 'boolean' },
-    validateOnly: { type: 'boolean' },
-  },
-};
+const ALTER_TOPIC = objectSchema([], {
+  settings,
+  allowWeakerDurability: { type: 'boolean' },
+  validateOnly: { type: 'boolean' },
+});
 
-const RECOVER_TOPIC: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  required: ['acceptLoss'],
-  // the caller must confirm this explicitly
-  properties: { acceptLoss: { type: 'boolean', enum: [true] } },
-};
+// the caller must confirm this explicitly
+const RECOVER_TOPIC = objectSchema(['acceptLoss'], { acceptLoss: { type: 'boolean', enum: [true] } });
 
 export interface TopicJson extends Pick<Topic, 'name' | 'id' | 'internal' | 'settings' | 'origins'> {
   readonly shardCount: number;
@@ -95,8 +77,6 @@ interface AlterBody {
   readonly allowWeakerDurability?: boolean;
   readonly validateOnly?: boolean;
 }
-
-type ByName = { Params: { name: string } };
 
 type WithWarnings = { Querystring: { warnings?: string } };
 const WARNINGS_QUERY = {

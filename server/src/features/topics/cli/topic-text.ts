@@ -3,18 +3,11 @@ import { formatUnit, RobustError } from '@robustmq/core/internal/cli';
 import { AdminClient } from '../../../cli/admin-client.ts';
 import type { Call } from '../../../cli/command.ts';
 import { printable, table } from '../../../cli/table.ts';
-import type { ShardJson } from '../topic-routes.ts';
+import type { TopicJson as DescribedTopic, ShardJson } from '../topic-routes.ts';
 import { formatSettingValue, TOPIC_VIEWS } from './setting-flags.ts';
 
-export interface TopicJson {
-  readonly name: string;
-  readonly id: string;
-  readonly shardCount: number;
-  readonly internal: boolean;
+export interface TopicJson extends Omit<DescribedTopic, 'settings'> {
   readonly settings: { readonly [name: string]: Json };
-  readonly origins: Readonly<Record<string, string>>;
-  readonly requestedMaxMessageBytes?: number;
-  readonly heldBy?: string;
   readonly warnings?: readonly string[];
 }
 
