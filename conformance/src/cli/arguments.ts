@@ -76,25 +76,7 @@ export function parseArguments(words: readonly string[]): Arguments | 'help' | '
   };
 }
 
-interface Parsed {
-  readonly values: {
-    readonly config?: string;
-    readonly service?: string;
-    readonly 'restart-service'?: string;
-    readonly only?: string[];
-    readonly seed?: string;
-    readonly store?: boolean;
-    readonly quick?: boolean;
-    readonly jobs?: string;
-    readonly json?: boolean;
-    readonly markdown?: boolean;
-    readonly help?: boolean;
-    readonly version?: boolean;
-  };
-  readonly positionals: string[];
-}
-
-function parse(words: readonly string[]): Parsed {
+function parse(words: readonly string[]) {
   try {
     return parseArgs({
       args: [...words],

@@ -5,7 +5,7 @@
 import { type EngineDefinition, systemClock } from '@robustmq/core';
 import { FailedWithSeed } from '../check.ts';
 import { runScorecard } from '../scorecard.ts';
-import type { Begin, FromChild, SerializedFailure, ToChild } from './child-messages.ts';
+import type { Begin, Outcome, SerializedFailure, ToChild } from './child-messages.ts';
 import { reportLeakedResources } from './leaked-resources.ts';
 import { stageOf, type Task } from './stages.ts';
 import { messageOf } from './verdict.ts';
@@ -37,7 +37,7 @@ async function check({ kind, id }: Task): Promise<void> {
   const [failure] = failed;
   const result = failure === undefined ? (passed.length > 0 ? 'passed' : 'not claimed') : 'failed';
   const reproducingSeed = failure?.error instanceof FailedWithSeed ? failure.error.seed : seed;
-  const outcome: FromChild = {
+  const outcome: Outcome = {
     result,
     notTested: notTested?.[0]?.reason,
     facts,

@@ -12,8 +12,7 @@ export interface Begin {
   readonly seed: number;
 }
 
-export type FromChild = Outcome;
-
+/** A child's answer to a task. */
 export interface Outcome {
   readonly result: 'passed' | 'failed' | 'not claimed';
   /** The reason, if the check could not be tested. */

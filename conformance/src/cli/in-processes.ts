@@ -1,11 +1,12 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { systemClock } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import { type Facts, FailedWithSeed } from '../check.ts';
 import { checks } from '../promises.ts';
 import type { Stage } from '../run-check.ts';
 import { mergeFacts, type Scorecard } from '../scorecard.ts';
-import type { Begin, FromChild, Outcome, SerializedFailure, ToChild } from './child-messages.ts';
+import type { Begin, Outcome, SerializedFailure, ToChild } from './child-messages.ts';
 import { describeEarlyExit } from './exits.ts';
 import { STAGES, type Task, tasksOf } from './stages.ts';
 
@@ -107,7 +108,7 @@ class Child {
   async check(task: Task): Promise<Outcome> {
     this.#activity = `${task.id} ran`;
     this.#send(task);
-    const answer = once(this.#process, 'message') as Promise<[FromChild]>;
+    const answer = once(this.#process, 'message') as Promise<[Outcome]>;
     const [outcome] = await Promise.race([answer, this.#ended]);
     return outcome;
   }
@@ -119,10 +120,7 @@ class Child {
   async end(): Promise<void> {
     const gone = this.#ended.catch(() => {});
     this.#process.disconnect();
-    const late = new AbortController();
-    const timer = systemClock.timer(EXIT_TIMEOUT_MS, () => late.abort());
-    await Promise.race([gone, once(late.signal, 'abort')]);
-    timer.cancel();
+    await settlesWithin(systemClock, EXIT_TIMEOUT_MS, gone);
   }
 
   async kill(): Promise<void> {

@@ -4,7 +4,7 @@ import type { Facts } from '../check.ts';
 import { checksOf, currentIds, storeChecksOf } from '../promises.ts';
 import type { Stage } from '../run-check.ts';
 import { runScorecard, type Scorecard } from '../scorecard.ts';
-import { type ParallelRunOptions, runInProcesses } from './in-processes.ts';
+import { runInProcesses } from './in-processes.ts';
 import { measureRates, type Rates } from './rates.ts';
 import type { RunRecord } from './run-record.ts';
 import { engineHarnessOpener, STAGES, stageOf, tasksOf } from './stages.ts';
@@ -74,12 +74,14 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
     record?.finished(stage, id, result);
     onStep({ kind: 'result', stage, id, result, done: ++done, of: tasks.length });
   };
-  const store = await runScorecard(definition, stageOf('engine', subject), {
-    seed,
-    only: ofStore,
-    onStart: (id) => record?.started(`engine ${id}`),
-    onResult: (id, result) => onResult('engine', id, result),
-  });
+  const runStage = (kind: Stage['kind'], only: readonly string[]): Promise<Scorecard> =>
+    runScorecard(definition, stageOf(kind, subject), {
+      seed,
+      only,
+      onStart: (id) => record?.started(`${kind} ${id}`),
+      onResult: (id, result) => onResult(kind, id, result),
+    });
+  const store = await runStage('engine', ofStore);
   // on a faulty store, most other checks would fail too, with messages that do not name the cause
   const isStoreSound = store.failed.length === 0;
   const only = isStoreSound ? selected.filter((id) => !ofStore.includes(id)) : [];
@@ -91,7 +93,7 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
     subject.service === undefined &&
     subject.restartService === undefined
       ? await runInProcesses({ url, config, seed, only, processes, onResult })
-      : await runSequentially(subject, { seed, only, onResult }, record);
+      : await runSequentially((kind) => runStage(kind, only));
   const cards = others.map((card) => (card.stage === store.stage ? joined(store, card) : card));
   const hasRates = options.rates === true && isStoreSound;
   if (hasRates) {
@@ -116,21 +118,9 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
 /** Up to this many checks run in this process, because they finish faster than child processes can start. */
 const MAX_CHECKS_WITHOUT_CHILDREN = 8;
 
-async function runSequentially(
-  subject: Subject,
-  { seed, only, onResult }: Pick<ParallelRunOptions, 'seed' | 'only' | 'onResult'>,
-  record: RunRecord | undefined,
-): Promise<Scorecard[]> {
+async function runSequentially(run: (kind: Stage['kind']) => Promise<Scorecard>): Promise<Scorecard[]> {
   const cards: Scorecard[] = [];
-  for (const kind of STAGES)
-    cards.push(
-      await runScorecard(subject.definition, stageOf(kind, subject), {
-        seed,
-        only,
-        onStart: (id) => record?.started(`${kind} ${id}`),
-        onResult: (id, result) => onResult(kind, id, result),
-      }),
-    );
+  for (const kind of STAGES) cards.push(await run(kind));
   return cards;
 }
 
