@@ -1,3 +1,4 @@
+import { splitBySize } from '@robustmq/core/internal';
 import { MAX_SORTED_DAYS, SORT_PARTITIONS, type SplitResult } from './data-file.ts';
 import { type Draft, sumOf } from './draft.ts';
 import { mapRequests } from './folder.ts';
@@ -49,14 +50,8 @@ export class DaySort {
 
   /** The runs of each partition, divided if they exceed a chunk. */
   *chunks(): Generator<SpilledRun[]> {
-    for (const runs of Map.groupBy(this.#runs, ({ partition }) => partition).values()) {
-      const chunk: SpilledRun[] = [];
-      for (const run of runs) {
-        if (chunk.length > 0 && sumOf(chunk, 'bytes') + run.bytes > this.#chunkBytes) yield chunk.splice(0);
-        chunk.push(run);
-      }
-      yield chunk;
-    }
+    for (const runs of Map.groupBy(this.#runs, ({ partition }) => partition).values())
+      yield* splitBySize(runs, this.#chunkBytes, ({ bytes }) => bytes);
   }
 
   /** Reads the runs and deletes them. */

@@ -1,4 +1,4 @@
-import { reachableNodes, valueService } from '@robustmq/broker-common/internal';
+import { otherNodeIds, valueService } from '@robustmq/broker-common/internal';
 import { isStorageError, type Nodes, sleep, type Topic } from '@robustmq/core';
 import { AppendFences, type Service, servicesOf } from '@robustmq/core/internal';
 import type { TableContext } from './context.ts';
@@ -55,7 +55,7 @@ export class TopicFence {
 
   /** Never rejects. */
   async #applyEverywhere(request: FenceRequest): Promise<boolean> {
-    const others = reachableNodes(this.#context.storage).flatMap(({ id }) => (id === this.#nodeId ? [] : id));
+    const others = otherNodeIds(this.#context.storage, this.#nodeId);
     const [isDrained, { responses, failed }] = await Promise.all([
       this.#applyHere(request),
       this.#service.callAll(others, request, { timeoutMs: CALL_TIMEOUT_MS }),
