@@ -11,8 +11,6 @@ import { hasRole } from '../broker/roles.ts';
 import { headKey, isUnsealed, type SegmentRow } from '../chain/chain.ts';
 import { readChains, readHeads } from '../chain/read-chains.ts';
 import { epochOfHead } from '../chain/stored-epochs.ts';
-import type { EngineInstance } from '../engine/instance.ts';
-import type { Cluster } from '../membership/cluster.ts';
 import {
   CONTROLLER_KEY,
   controllerCodec,
@@ -22,11 +20,12 @@ import {
   ownerCodec,
   shardName,
 } from '../membership/rows.ts';
-import { META_LIMITS, type Meta, type MetaGuard } from '../meta/port.ts';
+import { META_LIMITS, type MetaGuard } from '../meta/port.ts';
 import { Pace } from '../runtime/async/pace.ts';
-import type { Clock, Counter, Logger, Metrics, Random } from '../runtime/world.ts';
+import type { Counter, Logger, Metrics, Random } from '../runtime/world.ts';
 import type { Balancer } from './balancer.ts';
 import { DEFAULT_FAILURE_TIMEOUT_MS } from './health/failure-timeout.ts';
+import type { ScanOptions } from './only-copies.ts';
 import { Placement } from './placement.ts';
 
 const MIN_OWN_HEARTBEATS = 2;
@@ -37,19 +36,13 @@ const TOPIC_CONCURRENCY = 64;
 /** Commits per round trip to Meta. More would delay the heartbeats that queue behind them. */
 const COMMITS_PER_CALL = 24;
 
-export interface ControllerOptions {
-  readonly cluster: Cluster;
-  readonly meta: Meta;
-  readonly clock: Clock;
+export interface ControllerOptions extends ScanOptions {
   readonly random: Random;
   readonly logger: Logger;
-  readonly engines: ReadonlyMap<string, EngineInstance>;
   readonly balancer: Balancer;
   readonly metrics: Metrics;
   /** For nodes of earlier releases, whose heartbeats carry no timeout. */
   readonly failureTimeoutMs?: number;
-  topics(): Iterable<Topic>;
-  topicById(id: string): Topic | undefined;
   /** Registers a listener for topics that are created or altered. */
   onTopicChanged(listener: (topicId: string) => void): void;
   /** The node's last heartbeat. */

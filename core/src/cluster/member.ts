@@ -1,4 +1,3 @@
-import type { Topic } from '../adapter.ts';
 import { hasRole } from '../broker/roles.ts';
 import { NODE_FEATURES } from '../membership/features.ts';
 import {
@@ -15,19 +14,20 @@ import type { Meta, MetaGuard } from '../meta/port.ts';
 import { Loop } from '../runtime/async/loop.ts';
 import { sleep } from '../runtime/async/sleep.ts';
 import { StorageError } from '../runtime/errors.ts';
-import type { Clock, Logger, Metrics, Random } from '../runtime/world.ts';
+import type { Clock } from '../runtime/world.ts';
 import { Balancer } from './balancer.ts';
 import type { ClusterClock } from './cluster-clock.ts';
 import { Controller } from './controller.ts';
-import { Disposal } from './disposal.ts';
+import { Disposal, type DisposalOptions } from './disposal.ts';
 import { NodeHealth, type NodeHealthOptions } from './health/node-health.ts';
+import type { ScanOptions } from './only-copies.ts';
 
 /** After this long without a failure, the node's earlier failures are forgotten. */
 const FORGET_FAILURES_MS = 3_600_000;
 /** By this time after a heartbeat was sent, the next one should have come back from Meta. */
 const HEARTBEAT_DUE_MS = 1.5 * HEARTBEAT_INTERVAL_MS;
 
-export interface MemberOptions extends NodeHealthOptions {
+export interface MemberOptions extends NodeHealthOptions, DisposalOptions, ScanOptions {
   /** The program's version. */
   readonly version?: string | undefined;
   readonly commit?: string | undefined;
@@ -36,12 +36,6 @@ export interface MemberOptions extends NodeHealthOptions {
   /** The names of this node's engine instances. */
   instances(): readonly string[];
   readonly clock: ClusterClock;
-  readonly meta: Meta;
-  readonly random: Random;
-  readonly logger: Logger;
-  readonly metrics: Metrics;
-  topics(): Iterable<Topic>;
-  topicById(id: string): Topic | undefined;
   /** Registers a listener for topics that are created or altered. */
   onTopicChanged(listener: (topicId: string) => void): void;
   /** Called when another process runs with this node's id. This process must stop serving. */
