@@ -7,6 +7,7 @@ import {
   type RuleOperation,
 } from '../broker/access.ts';
 import type { JsonSchema } from '../runtime/json-schema.ts';
+import { duration, section } from './schema-builders.ts';
 
 /** The schema of an access rule, in the configuration and in the Admin API. */
 export const RULE_SCHEMA: JsonSchema = {
@@ -43,114 +44,106 @@ export const RULE_SCHEMA: JsonSchema = {
   },
 };
 
-export const ACCESS_SCHEMA: JsonSchema = {
-  type: 'object',
-  description: 'Authentication and authorization of clients',
-  additionalProperties: false,
-  default: {},
-  properties: {
-    anonymous: {
-      type: 'string',
-      enum: [...ROLES, 'refused'],
-      default: 'admin',
-      description:
-        'Role of clients that do not authenticate: admin, write, read, or none (only what rules allow); refused: they cannot connect',
-    },
-    external: {
-      type: 'string',
-      enum: ROLES,
-      default: 'write',
-      description:
-        'Role of clients that are not users of this cluster and authenticate with a certificate, a token or the hook',
-    },
-    adminPassword: {
-      type: 'string',
-      minLength: 1,
-      secret: true,
-      description:
-        'Initial password of the user admin, which is created when there are no users and anonymous is not admin. If unset, a password is generated and printed once. If set, that user is also restored at startup when no admin is left, or when its password was an unexpanded variable',
-    },
-    maxRuleAgeMs: {
-      type: 'integer',
-      unit: 'ms',
-      minimum: 0,
-      description:
-        'How long an isolated node serves clients with the users and rules that it last saw. The default is 15 minutes',
-    },
-    auditFile: {
-      type: 'string',
-      format: 'output-file',
-      minLength: 1,
-      description: 'Audit log: logins, refusals, and who created, altered or deleted what, as JSON lines',
-    },
-    tokens: {
-      type: 'object',
-      additionalProperties: false,
-      required: ['keys'],
-      description: 'JSON Web Tokens: Kafka OAUTHBEARER, HTTP bearer, or as the password of an MQTT client',
-      properties: {
-        keys: {
-          type: 'string',
-          format: 'jwks-source',
-          minLength: 1,
-          description: 'URL of a JWKS, or a file with a JWKS or a public key in PEM',
-        },
-        issuer: { type: 'string', description: 'Required claim iss' },
-        audience: { type: 'string', description: 'Required claim aud' },
-        userClaim: { type: 'string', default: 'sub', description: 'Claim with the user name' },
-        roleClaim: {
-          type: 'string',
-          description:
-            'Claim with the role, or a path such as realm_access.roles; if it is a list, the most privileged role applies',
-        },
+export const ACCESS_SCHEMA: JsonSchema = section('Authentication and authorization of clients', {
+  anonymous: {
+    type: 'string',
+    enum: [...ROLES, 'refused'],
+    default: 'admin',
+    description:
+      'Role of clients that do not authenticate: admin, write, read, or none (only what rules allow); refused: they cannot connect',
+  },
+  external: {
+    type: 'string',
+    enum: ROLES,
+    default: 'write',
+    description:
+      'Role of clients that are not users of this cluster and authenticate with a certificate, a token or the hook',
+  },
+  adminPassword: {
+    type: 'string',
+    minLength: 1,
+    secret: true,
+    description:
+      'Initial password of the user admin, which is created when there are no users and anonymous is not admin. If unset, a password is generated and printed once. If set, that user is also restored at startup when no admin is left, or when its password was an unexpanded variable',
+  },
+  maxRuleAgeMs: duration(
+    'How long an isolated node serves clients with the users and rules that it last saw. The default is 15 minutes',
+    undefined,
+    0,
+  ),
+  auditFile: {
+    type: 'string',
+    format: 'output-file',
+    minLength: 1,
+    description: 'Audit log: logins, refusals, and who created, altered or deleted what, as JSON lines',
+  },
+  tokens: {
+    type: 'object',
+    additionalProperties: false,
+    required: ['keys'],
+    description: 'JSON Web Tokens: Kafka OAUTHBEARER, HTTP bearer, or as the password of an MQTT client',
+    properties: {
+      keys: {
+        type: 'string',
+        format: 'jwks-source',
+        minLength: 1,
+        description: 'URL of a JWKS, or a file with a JWKS or a public key in PEM',
       },
-    },
-    hook: {
-      type: 'object',
-      additionalProperties: false,
-      required: ['url'],
-      description:
-        'An HTTP service that authenticates users: POST with JSON, answered by {"result": "allow"}, "deny" or "ignore"',
-      properties: {
-        url: {
-          type: 'string',
-          format: 'http-url',
-          pattern: '^https?://',
-          secret: true,
-          description: 'URL of the service; a user and password in it are sent as basic authentication',
-        },
-        timeoutMs: {
-          type: 'integer',
-          unit: 'ms',
-          minimum: 1,
-          default: 2000,
-          description: 'A login is refused if the service does not answer within this time',
-        },
-        cacheMs: {
-          type: 'integer',
-          unit: 'ms',
-          minimum: 0,
-          default: 60_000,
-          description: 'How long an answer is cached',
-        },
-        recheckMs: {
-          type: 'integer',
-          unit: 'ms',
-          minimum: 0,
-          default: 300_000,
-          description: 'How often the role of each open connection is requested again; 0 for never',
-        },
+      issuer: { type: 'string', description: 'Required claim iss' },
+      audience: { type: 'string', description: 'Required claim aud' },
+      userClaim: { type: 'string', default: 'sub', description: 'Claim with the user name' },
+      roleClaim: {
+        type: 'string',
+        description:
+          'Claim with the role, or a path such as realm_access.roles; if it is a list, the most privileged role applies',
       },
-    },
-    rules: {
-      type: 'array',
-      default: [],
-      maxItems: 10_000,
-      items: RULE_SCHEMA,
-      description: 'Access rules, in addition to those added with `robust-server acl add`',
     },
   },
-};
+  hook: {
+    type: 'object',
+    additionalProperties: false,
+    required: ['url'],
+    description:
+      'An HTTP service that authenticates users: POST with JSON, answered by {"result": "allow"}, "deny" or "ignore"',
+    properties: {
+      url: {
+        type: 'string',
+        format: 'http-url',
+        pattern: '^https?://',
+        secret: true,
+        description: 'URL of the service; a user and password in it are sent as basic authentication',
+      },
+      timeoutMs: {
+        type: 'integer',
+        unit: 'ms',
+        minimum: 1,
+        default: 2000,
+        description: 'A login is refused if the service does not answer within this time',
+      },
+      cacheMs: {
+        type: 'integer',
+        unit: 'ms',
+        minimum: 0,
+        default: 60_000,
+        description: 'How long an answer is cached',
+      },
+      recheckMs: {
+        type: 'integer',
+        unit: 'ms',
+        minimum: 0,
+        default: 300_000,
+        description: 'How often the role of each open connection is requested again; 0 for never',
+      },
+    },
+  },
+  rules: {
+    type: 'array',
+    default: [],
+    maxItems: 10_000,
+    items: RULE_SCHEMA,
+    description: 'Access rules, in addition to those added with `robust-server acl add`',
+  },
+});
 
 export interface TokenValues {
   readonly keys: string;
