@@ -71,13 +71,6 @@ function workQueueTopics(context: AdminContext): Promise<string[]> {
 }
 
 async function fromTopics({ storage, clock }: AdminContext, pick: (topic: Topic) => string | false): Promise<string[]> {
-  const pace = new Pace(clock);
-  const found: string[] = [];
-  for (const topic of [...storage().topics()]) {
-    const text = pick(topic);
-    if (text !== false) found.push(text);
-    const turn = pace.step();
-    if (turn !== undefined) await turn;
-  }
-  return found;
+  const picked = await new Pace(clock).map([...storage().topics()], pick);
+  return picked.filter((text) => text !== false);
 }
