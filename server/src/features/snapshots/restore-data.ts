@@ -8,8 +8,6 @@ import {
   noopMetrics,
   type OpenEngineInstance,
   type RestoredShard,
-  silentLogger,
-  systemClock,
   systemRandom,
   TopicUsage,
 } from '@robustmq/core';
@@ -18,6 +16,7 @@ import type { FormatBarrierContext } from '@robustmq/core/internal';
 import { type Continuation, discardingInstance, dryRunSnapshot } from '@robustmq/core/internal/snapshot';
 import { notEmpty, type RestoreSnapshotOptions, restoreSnapshot, type TopicRestored } from '@robustmq/core/snapshot';
 import { type LevelMeta, openEtcdMeta, openLevelMeta } from '@robustmq/meta';
+import { SYSTEM_DEPENDENCIES } from '../../cli/system-dependencies.ts';
 import { openDataDirectory, refuseForeign } from '../../node/data-directory.ts';
 import { openEngine } from '../../node/open-engine.ts';
 import { engineWith } from '../../plugins/name-clashes.ts';
@@ -28,8 +27,6 @@ const RAISED_BARRIER: FormatBarrierContext = { formatBarrier: { isRaised: true, 
 
 /** A directory with one of these entries has been used by a node. It is refused before anything in it is opened. */
 const NODE_MARKERS = ['CLUSTER', 'raft', 'DISPOSABLE'];
-
-const WORLD = { clock: systemClock, random: systemRandom, logger: silentLogger };
 
 interface Options extends Pick<RestoreSnapshotOptions, 'folder' | 'manifest' | 'signal' | 'progress'> {
   readonly continuation?: Continuation | undefined;
@@ -45,7 +42,7 @@ export async function restoreData(config: Config, options: Options): Promise<Top
   const engines = new Map<string, OpenEngineInstance>();
   try {
     const meta = await openRestoredMeta(config, data.metaDir);
-    const common = { ...WORLD, meta, metrics: noopMetrics, signal: options.signal, node: config.node.id };
+    const common = { ...SYSTEM_DEPENDENCIES, meta, metrics: noopMetrics, signal: options.signal, node: config.node.id };
     const usage = new TopicUsage(noopMetrics, () => []);
     const open = async (engine: ConfiguredEngine, isAdopted: boolean): Promise<OpenEngineInstance> => {
       if (isAdopted) await recordRestoredEngine(meta, systemRandom, engine);
@@ -89,7 +86,9 @@ async function refuseNodeData({ data }: Config): Promise<void> {
 
 /** Uses a local database even if the configuration says raft: `cluster init` later adopts this database. */
 function openRestoredMeta({ meta }: Config, dir: string): Promise<LevelMeta> {
-  return meta.use === 'etcd' ? openEtcdMeta({ ...meta, ...WORLD }) : openLevelMeta({ ...WORLD, dir });
+  return meta.use === 'etcd'
+    ? openEtcdMeta({ ...meta, ...SYSTEM_DEPENDENCIES })
+    : openLevelMeta({ ...SYSTEM_DEPENDENCIES, dir });
 }
 
 async function coreOptions<Instance extends EngineInstance>(
@@ -103,7 +102,7 @@ async function coreOptions<Instance extends EngineInstance>(
   return {
     ...options,
     ...options.featureOptions?.(engines),
-    ...WORLD,
+    ...SYSTEM_DEPENDENCIES,
     policy: config.policy,
     amend: new Map([['__transactions', abortIfOngoing]]),
     async openEngines(own) {

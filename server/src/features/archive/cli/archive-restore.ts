@@ -4,7 +4,6 @@ import {
   type RestoreReport,
   restoreArchive,
   StorageError,
-  silentLogger,
   systemClock,
   systemRandom,
 } from '@robustmq/core';
@@ -13,6 +12,7 @@ import { dryRunRestore, type MissingRange } from '@robustmq/core/internal';
 import { type Call, type Command, printResult } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import { withProgress } from '../../../cli/progress.ts';
+import { SYSTEM_DEPENDENCIES } from '../../../cli/system-dependencies.ts';
 import { table } from '../../../cli/table.ts';
 import { openDataDirectory } from '../../../node/data-directory.ts';
 import { openMeta } from '../../../node/open-meta.ts';
@@ -192,7 +192,7 @@ async function restore(
   try {
     // restore into a local database, which the node keeps when it founds a cluster
     const standalone = { ...config, meta: { ...config.meta, addrs: [] } };
-    const meta = await openMeta(standalone, { data, clock: systemClock, random: systemRandom, logger: silentLogger });
+    const meta = await openMeta(standalone, { data, ...SYSTEM_DEPENDENCIES });
     try {
       const report = await restoreArchive({ ...all, meta });
       for (const name of [instance, ...otherTiers.map((tier) => tier.instance)])

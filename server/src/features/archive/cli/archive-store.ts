@@ -6,9 +6,6 @@ import {
   RobustError,
   readManifest,
   StorageError,
-  silentLogger,
-  systemClock,
-  systemRandom,
 } from '@robustmq/core';
 import type { Config, ConfiguredEngine } from '@robustmq/core/config';
 import { archiveTiers, instancesOf, manifestToRestore, missingRanges, segmentIdPrefix } from '@robustmq/core/internal';
@@ -16,6 +13,7 @@ import { type Call, CONFIG_FLAGS, type Command, type Flag, JSON_FLAG } from '../
 import { configure } from '../../../cli/configure.ts';
 import { keepAlive } from '../../../cli/keep-alive.ts';
 import { integerFlag, usage } from '../../../cli/parse.ts';
+import { SYSTEM_DEPENDENCIES } from '../../../cli/system-dependencies.ts';
 import { type Folder, findOwnFolder } from '../../../node/own-folder.ts';
 import { engineWith } from '../../../plugins/name-clashes.ts';
 import { additionsText, type LateAppends, missingText } from './restore-text.ts';
@@ -180,9 +178,7 @@ export function hasManifests({ definition, clash }: ConfiguredEngine): boolean {
 function openReader({ io }: Call, engine: ConfiguredEngine, cluster: string | undefined): Promise<ArchiveReader> {
   return openArchive(engine.definition, engine.name, {
     config: engine.config,
-    clock: systemClock,
-    random: systemRandom,
-    logger: silentLogger,
+    ...SYSTEM_DEPENDENCIES,
     signal: io.signal,
     ...(cluster === undefined ? {} : { cluster }),
   });

@@ -9,10 +9,10 @@ import {
 } from '@robustmq/core';
 import { formatUnit } from '@robustmq/core/config';
 import { joinTiers, tierLookup } from '@robustmq/core/internal';
-import { type Call, type Command, EXIT } from '../../../cli/command.ts';
+import { type Call, type Command, EXIT, printResult } from '../../../cli/command.ts';
 import { integerFlag } from '../../../cli/parse.ts';
 import { table } from '../../../cli/table.ts';
-import { toJson } from '../../records/record-json.ts';
+import { type RecordJson, toJson } from '../../records/record-json.ts';
 import { recordsIn } from '../../records/record-lines.ts';
 import {
   headline,
@@ -61,7 +61,7 @@ export const archiveCat: Command = {
         const aborted = abortedInArchive(segments);
         for await (const chunk of batchesOf(segments, tierOf, start))
           for await (const records of recordsIn({ chunks: [chunk], aborted }, start, new Pace(systemClock))) {
-            for (const record of records.slice(0, left)) print(call, JSON.stringify(toJson(record, shard)));
+            for (const record of records.slice(0, left)) print(call, toJson(record, shard));
             left -= records.length;
             if (left <= 0 || call.io.signal.aborted) return EXIT.ok;
           }
@@ -81,10 +81,7 @@ async function* batchesOf(
 function listManifests(call: Call): Promise<number> {
   return withReader(call, async ({ reader }) => {
     const numbers = await manifestNumbers(reader);
-    call.io.out(
-      call.flags.has('json') ? `${JSON.stringify(numbers)}\n` : numbers.map((number) => `${number}\n`).join(''),
-    );
-    return EXIT.ok;
+    return printResult(call, numbers, () => numbers.map((number) => `${number}\n`).join(''));
   });
 }
 
@@ -142,11 +139,6 @@ function segmentTable(store: Store): string {
   return table(['SHARD', 'BASE', 'END', 'EPOCH', 'BYTES', 'UNTIL', 'SEGMENT', 'OBJECT'], rows);
 }
 
-function print({ flags, io }: Call, line: string): void {
-  if (flags.has('json')) io.out(`${line}\n`);
-  else {
-    // produced by `toJson`, so its shape is known
-    const record = JSON.parse(line) as { readonly value?: string | null; readonly valueBase64?: string };
-    io.out(`${record.value ?? record.valueBase64 ?? ''}\n`);
-  }
+function print(call: Call, record: RecordJson): void {
+  printResult(call, record, () => `${record.value ?? record.valueBase64 ?? ''}\n`);
 }

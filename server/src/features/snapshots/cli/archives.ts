@@ -4,12 +4,12 @@ import { errorMessage, manifestToRestore } from '@robustmq/core/internal';
 import { type ArchiveTier, CLOCK_SKEW_MS } from '@robustmq/core/internal/snapshot';
 import type { SnapshotManifest } from '@robustmq/core/snapshot';
 import type { Call } from '../../../cli/command.ts';
+import { SYSTEM_DEPENDENCIES } from '../../../cli/system-dependencies.ts';
 import type { OpenReaders } from '../../../node/open-readers.ts';
 import { manifestOf } from '../../../node/own-folder.ts';
 import { refuseRunningOwner } from '../../archive/cli/archive-restore.ts';
 import { archiveIn, hasManifests } from '../../archive/cli/archive-store.ts';
 import type { SavedEngines } from '../../engines/rows.ts';
-import { SYSTEM_DEPENDENCIES } from './store.ts';
 
 export interface OpenArchives {
   readonly tiers: readonly ArchiveTier[];

@@ -21,12 +21,13 @@ import { AdminClient } from '../../../cli/admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, EXIT, JSON_FLAG, printResult } from '../../../cli/command.ts';
 import { integerFlag, usage } from '../../../cli/parse.ts';
 import { roughSize, type ShowProgress, withProgress } from '../../../cli/progress.ts';
+import { SYSTEM_DEPENDENCIES } from '../../../cli/system-dependencies.ts';
 import { table } from '../../../cli/table.ts';
 import type { NodeStatus } from '../../../node/readiness.ts';
 import { pluralize } from '../../cost/format.ts';
 import { type SnapshotJson, type SnapshotLine, snapshotJson } from '../snapshot-routes.ts';
 import { restore } from './restore.ts';
-import { interruptible, STORE_FLAGS, SYSTEM_DEPENDENCIES, withSnapshot, withStore } from './store.ts';
+import { interruptible, STORE_FLAGS, withSnapshot, withStore } from './store.ts';
 
 const BY_NAME = { operands: 'NAME', flags: STORE_FLAGS } as const;
 const STATUS_TIMEOUT_MS = 10_000;

@@ -1,18 +1,12 @@
 import { resolve } from 'node:path';
-import {
-  type ArchiveContext,
-  type BlobStore,
-  RobustError,
-  silentLogger,
-  systemClock,
-  systemRandom,
-} from '@robustmq/core';
+import { type BlobStore, RobustError } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import { lastSnapshot } from '@robustmq/core/internal/snapshot';
 import { folderOf, foldersIn, type SnapshotFolder } from '@robustmq/core/snapshot';
 import { type Call, CONFIG_FLAGS, type Flag, JSON_FLAG } from '../../../cli/command.ts';
 import { configure } from '../../../cli/configure.ts';
 import { keepAlive } from '../../../cli/keep-alive.ts';
+import { SYSTEM_DEPENDENCIES } from '../../../cli/system-dependencies.ts';
 import { withSnapshotStore } from '../open-store.ts';
 
 /** Flags of the commands that use the store directly, without a running node. */
@@ -22,20 +16,10 @@ export const STORE_FLAGS: Readonly<Record<string, Flag>> = {
   cluster: { value: 'ID', help: 'The cluster that owns the snapshots, if the store holds several' },
   json: JSON_FLAG,
 };
-export const SYSTEM_DEPENDENCIES: Pick<ArchiveContext, 'clock' | 'random' | 'logger'> = {
-  clock: systemClock,
-  random: systemRandom,
-  logger: silentLogger,
-};
 
-export function withSnapshot<T>(
-  call: Call,
-  run: (folder: SnapshotFolder, name: string, config: Config) => Promise<T>,
-): Promise<T> {
+export function withSnapshot<T>(call: Call, run: (folder: SnapshotFolder, name: string) => Promise<T>): Promise<T> {
   const [name = ''] = call.operands;
-  return withStore(call, async (store, config) =>
-    run(await folderOf(store, name, call.flags.get('cluster')), name, config),
-  );
+  return withStore(call, async (store) => run(await folderOf(store, name, call.flags.get('cluster')), name));
 }
 
 export async function withStore<T>(call: Call, run: (store: BlobStore, config: Config) => Promise<T>): Promise<T> {
