@@ -122,7 +122,7 @@ describe.each([false, true])('With a full store: %s', (isFull) => {
     const site = await open({ isFull, tuning: { deleteGraceMs: MINUTE } });
     await site.shard.trim(1);
     site.world.clock.shift += MINUTE / 2;
-    expect(await site.waits()).toEqual(isFull ? [] : ['readers']);
+    expect(await site.waits()).toEqual(isFull ? [] : ['its grace period']);
     pause(site);
     expect(await site.waits()).toContain('a snapshot that is being taken');
   });
@@ -145,16 +145,33 @@ test('eviction takes a segment without a pin first', async () => {
   expect([log.logStart, other.log.logStart]).toEqual([0, 1]);
 });
 
-test.each(['expire', 'unlink', 'compact', 'move', 'delete'])(
-  'a segment names a pin against %s only while that action is due',
-  async (action) => {
-    const site = await open();
-    site.pins.inShards.set('test', { against: [action], of: () => ({ waitsFor: 'the test' }) });
-    expect(await site.waits()).toEqual([]);
-    await OPERATIONS[action](site, site.log.rows[0]);
-    expect(await site.waits()).toContain('the test');
-    site.pins.inShards.delete('test');
-    await site.maintain();
-    expect(await site.waits()).toEqual([]);
-  },
-);
+test.each([
+  ['expire', true],
+  ['compact', true],
+  ['rewrite', true],
+  ['unlink', false],
+  ['move', false],
+  ['delete', false],
+])('a segment names a pin against %s, also before that is due: %s', async (action, isAlways) => {
+  const site = await open();
+  site.pins.inShards.set('test', { against: [action], of: () => ({ waitsFor: 'the test' }) });
+  expect((await site.waits()).length > 0).toBe(isAlways);
+  await OPERATIONS[action](site, site.log.rows[0]);
+  expect(await site.waits()).toContain('the test');
+  site.pins.inShards.delete('test');
+  await site.maintain();
+  expect(await site.waits()).toEqual([]);
+});
+
+test('the open segment names an open transaction', async () => {
+  const { shard, waits } = await open();
+  const options = { producer: { id: 7, epoch: 0, sequence: 0 }, transactional: true };
+  await shard.append([encodeBatch([{ key: null, value: null, timestamp: 1 }], options)]);
+  expect(await waits()).toEqual(['an open transaction']);
+});
+
+test('a local copy names only the time that it is kept for', async () => {
+  const { maintain, waits } = await open();
+  await maintain({ archive: { to: 'cold', keepLocal: 600 * MINUTE } });
+  expect(new Set(await waits())).toEqual(new Set(['the end of keepLocal']));
+});

@@ -28,8 +28,12 @@ const OWN_PINS: readonly PinSource<LogView>[] = [
   {
     against: ['delete'],
     of: (log) => [
-      { waitsFor: 'readers', keeps: (row) => isKeptForReaders(log, row) },
-      { waitsFor: 'a check of its copy', keeps: (row) => log.repairs.unverifiedOf(row) !== undefined },
+      { waitsFor: 'its grace period', keeps: (row) => !row.kept && isKeptForReaders(log, row) },
+      { waitsFor: 'the end of keepLocal', keeps: (row) => !!row.kept && isKeptForReaders(log, row) },
+      {
+        waitsFor: 'a check of its copy',
+        keeps: (row) => !isKeptForReaders(log, row) && !!log.repairs.unverifiedOf(row),
+      },
     ],
   },
 ];
