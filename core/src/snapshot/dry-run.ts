@@ -5,6 +5,7 @@ import { SegmentStats } from '../chain/chain.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import type { BlobStore, EngineDefinition, StorageEngine } from '../engine.ts';
 import type { Meta } from '../meta/port.ts';
+import { isDamage } from './damage-marks.ts';
 import { type RestoreSnapshotOptions, restoreSnapshot, type TopicRestored } from './restore.ts';
 
 /** Needs a folder in a {@link readOnlyStore}, and engines from {@link discardingInstance}. `meta` is only read. */
@@ -14,7 +15,11 @@ export function dryRunSnapshot(
 ): Promise<TopicRestored[]> {
   const { continuation: given } = options;
   const continuation = given && { ...given, tiers: given.tiers.map(withoutAdoption) };
-  return restoreSnapshot({ ...options, continuation, meta: withoutCommits(meta) });
+  return restoreSnapshot({ ...options, continuation, meta: withoutCommits(meta) }).catch(async (error: unknown) => {
+    // it has no pin, so the snapshot may have been pruned meanwhile
+    if (isDamage(error)) await options.folder.peekManifest(options.manifest.name);
+    throw error;
+  });
 }
 
 /** Drops the pins and damage marks that even a reader of snapshots leaves. */

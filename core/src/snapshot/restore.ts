@@ -15,7 +15,8 @@ import {
   restoreUnfinishedError,
 } from '../archive/restore-marker.ts';
 import { PRESENCE_TOPIC } from '../broker/internal-names.ts';
-import { liveKey, segmentIdPrefix } from '../chain/chain.ts';
+import { liveKey, liveSegments, segmentIdPrefix } from '../chain/chain.ts';
+import { readChain } from '../chain/read-chains.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
@@ -66,6 +67,8 @@ export interface RestoreSnapshotOptions {
   readonly continuation?: Continuation | undefined;
   /** @internal */
   readonly tables?: TableRestore | undefined;
+  /** @internal Refuses what can be refused before the archives are taken over. `own` as for `openEngines`. */
+  readonly checkEngines?: (own: readonly string[]) => Promise<void>;
   /** @internal Called for each restored shard that is not of an internal topic. */
   readonly onShard?: (topic: string, shard: RestoredShard) => void;
   readonly clock: Clock;
@@ -184,6 +187,7 @@ async function begin(options: RestoreSnapshotOptions, archives: RestoreArchives)
     if (!result.ok) throw restoreUnfinishedError(own);
     return result.revision;
   };
+  await options.checkEngines?.(instances);
   const revision = await writeMarker(instances, found);
   await archives.takeOver(options);
   const engines = await options.openEngines(instances);
@@ -231,6 +235,10 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
   const plans = await archives.plan(folder, saved);
   if (tries > 0 && (await meta.get(topicKey(name))) !== undefined) {
     for (const { chunks } of plans.flatMap((plan) => plan.parts)) for (const { bytes } of chunks) parts.restored(bytes);
+    for (const shard of topic.internal ? [] : plans.keys()) {
+      const { head, rows } = await readChain(meta, id, shard);
+      if (head.epoch > 0) parts.onShard?.(name, reportOf({ topicId: id, shard, head, rows: liveSegments(rows) }));
+    }
     return done;
   }
   if (tries > 0) await deletePartialTopic(id, plans, parts);

@@ -1,5 +1,5 @@
-import { readdir, readFile, rename, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { access, constants, lstat, readdir, readFile, rename, stat } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
 import { isDiskFull, lockDirectory, nodeFileSystem, RobustError, StorageError } from '@robustmq/core';
 import { errorMessage, openFile } from '@robustmq/core/internal';
 import { releaseBallast } from './ballast.ts';
@@ -68,23 +68,39 @@ export async function openDataDirectory(path: string): Promise<DataDirectory> {
       release: () => lock.release(),
     };
   } catch (error) {
-    if (error instanceof RobustError) throw error;
-    if (isDiskFull(error))
-      throw new StorageError('DISK_FULL', 'the disk of the data directory is full', {
-        where: path,
-        hint: 'Free space there, then start again',
-        cause: error,
-      });
-    const reason = errorMessage(error);
-    throw new RobustError('DATA_UNUSABLE', `the data directory ${path} can't be used: ${reason}`, {
-      hint: 'Choose a directory that this user can write to, with --data DIR or data: in the config',
-      cause: error,
-    });
+    throw directoryError(path, error);
   }
 }
 
+/** Refuses what {@link openDataDirectory} would, as far as it can tell without a change. */
+export async function checkDataDirectory(path: string): Promise<void> {
+  let existing = resolve(path);
+  while (!(await lstat(existing).catch(() => false))) existing = dirname(existing);
+  try {
+    await access(`${existing}/.`, constants.W_OK);
+    if (existing === resolve(path)) await refuseForeign(path);
+  } catch (error) {
+    throw directoryError(path, error);
+  }
+}
+
+function directoryError(path: string, error: unknown): Error {
+  if (error instanceof RobustError) return error;
+  if (isDiskFull(error))
+    return new StorageError('DISK_FULL', 'the disk of the data directory is full', {
+      where: path,
+      hint: 'Free space there, then start again',
+      cause: error,
+    });
+  const reason = errorMessage(error);
+  return new RobustError('DATA_UNUSABLE', `the data directory ${path} can't be used: ${reason}`, {
+    hint: 'Choose a directory that this user can write to, with --data DIR or data: in the config',
+    cause: error,
+  });
+}
+
 /** Throws if the directory contains unrelated files, since it was then almost certainly given by mistake. */
-export async function refuseForeign(path: string): Promise<void> {
+async function refuseForeign(path: string): Promise<void> {
   const names = await readdir(path);
   if (names.includes(FORMAT_FILE)) return;
   const foreign = names.filter((name) => !ALLOWED_ENTRIES.has(name));

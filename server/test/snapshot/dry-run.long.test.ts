@@ -1,7 +1,10 @@
 import { createHash } from 'node:crypto';
-import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { cp, mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { StorageError } from '@robustmq/core';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { SnapshotFolder } from '../../../core/src/snapshot/folder.ts';
+import { ROW_SHAPE } from '../../../core/src/snapshot/format.ts';
 import { run } from '../engine-nodes.ts';
 import { connectionTo, withStore } from '../engine-stores.ts';
 import { append, nextSnapshot, recordsOf, Site } from './site.ts';
@@ -75,6 +78,7 @@ test.each([
     const { code, text, report } = await previewAndRestore(site, [...words, '--data', 'new'], store.bucket);
     expect(code).toBe(0);
     expect(text).toMatch(new RegExp(`^orders +0 +0-${kept - 1} +${kept}-\\d+ +\\d+$`, 'm'));
+    expect(text.includes('On cold it uses a new folder')).toBe(mode === 'drill');
     expect(text.includes('Took over cold')).toBe(mode === 'takeover');
     const restored = await site.start('new');
     await append(restored, 'orders', ['c']);
@@ -123,4 +127,60 @@ test.each([
   await mkdir(join(site.cwd, 'foreign'));
   await writeFile(join(site.cwd, 'foreign', 'notes'), '');
   expect((await previewAndRestore(site, ['one', '--data', data])).error).toContain(error);
+});
+
+test.each(['file', 'file/below', 'link'])('a dry run refuses the unusable directory %s', async (data) => {
+  const { site } = await siteWithSnapshot();
+  await writeFile(join(site.cwd, 'file'), '');
+  await symlink('nowhere/else', join(site.cwd, 'link'));
+  for (const words of [['--dry-run'], []])
+    expect((await site.run('restore', 'one', '--data', data, ...words)).error).toMatch(/^DATA_UNUSABLE/);
+});
+
+test('a takeover into a directory that still has segments is refused before the archive is taken over', () =>
+  withStore(async (store) => {
+    const cold = `engines.cold=${JSON.stringify({ ...connectionTo(store), bucket: 'archive' })}`;
+    const site = await Site.open([cold, 'snapshots.dir=./snapshots']);
+    const node = await site.start();
+    for (const engine of ['local', 'cold']) {
+      await node.storage.createTopic(engine, { overrides: { engine } });
+      await append(node, engine, ['a']);
+    }
+    await site.create(node, 'one');
+    await node.stop();
+    await cp(join(site.cwd, 'old'), join(site.cwd, 'half'), { recursive: true });
+    for (const name of ['meta', 'CLUSTER']) await rm(join(site.cwd, 'half', name), { recursive: true, force: true });
+    const { error } = await previewAndRestore(site, [...TAKEOVER, '--data', 'half'], store.bucket);
+    expect(error).toMatch(/DATA_NOT_EMPTY.*engine local has segments/);
+    expect(await recordsOf(await site.start(), 'cold')).toEqual(['0 a']);
+  }));
+
+test('a resumed restore also lists the shards that the first attempt has finished', async () => {
+  const { site } = await siteWithSnapshot();
+  const node = await site.start();
+  await node.storage.createTopic('late');
+  await append(node, 'late', ['third']);
+  await site.create(node, 'two');
+  await node.stop();
+  // the restore reads the saved rows of Meta last
+  const { list } = SnapshotFolder.prototype;
+  const spy = vi.spyOn(SnapshotFolder.prototype, 'list').mockImplementation(function (pages, shape) {
+    if (shape === ROW_SHAPE) throw new StorageError('IO_ERROR', 'interrupted');
+    return list.call(this, pages, shape);
+  });
+  expect((await site.run('restore', 'two', '--data', 'new')).error).toContain('interrupted');
+  spy.mockRestore();
+  const { report } = await previewAndRestore(site, ['two', '--data', 'new']);
+  expect(report.shards.map(({ topic, next }) => `${topic} ${next}`)).toEqual(['late 1', 'orders 2']);
+});
+
+test('a snapshot that is pruned during a dry run is not called damaged', async () => {
+  const { site, node } = await siteWithSnapshot();
+  const { topics } = SnapshotFolder.prototype;
+  const spy = vi.spyOn(SnapshotFolder.prototype, 'topics').mockImplementation(async function* (manifest) {
+    await rm(join(site.cwd, 'snapshots', node.clusterId), { recursive: true, force: true });
+    yield* topics.call(this, manifest);
+  });
+  onTestFinished(() => spy.mockRestore());
+  expect((await site.run('restore', 'one', '--data', 'new', '--dry-run')).error).toMatch(/^SNAPSHOT_UNKNOWN/);
 });

@@ -17,7 +17,7 @@ import { type Continuation, discardingInstance, dryRunSnapshot } from '@robustmq
 import { notEmpty, type RestoreSnapshotOptions, restoreSnapshot, type TopicRestored } from '@robustmq/core/snapshot';
 import { type LevelMeta, openEtcdMeta, openLevelMeta } from '@robustmq/meta';
 import { SYSTEM_DEPENDENCIES } from '../../cli/system-dependencies.ts';
-import { openDataDirectory, refuseForeign } from '../../node/data-directory.ts';
+import { checkDataDirectory, openDataDirectory } from '../../node/data-directory.ts';
 import { openEngine } from '../../node/open-engine.ts';
 import { engineWith } from '../../plugins/name-clashes.ts';
 import { recordRestoredEngine } from '../../plugins/owners.ts';
@@ -62,7 +62,7 @@ export async function restoreData(config: Config, options: Options): Promise<Top
 /** Like {@link restoreData}, but changes nothing. The snapshot's folder must be in a `readOnlyStore`. */
 export async function previewData(config: Config, options: Options): Promise<TopicRestored[]> {
   await refuseNodeData(config);
-  if ((await namesIn(config.data)).length > 0) await refuseForeign(config.data);
+  await checkDataDirectory(config.data);
   const all = await coreOptions(config, options, new Map(), async ({ name, definition }) =>
     discardingInstance(name, definition),
   );
@@ -96,7 +96,7 @@ async function coreOptions<Instance extends EngineInstance>(
   options: Options,
   engines: Map<string, Instance>,
   open: (engine: ConfiguredEngine, isAdopted: boolean) => Promise<Instance>,
-): Promise<Omit<RestoreSnapshotOptions, 'meta'>> {
+): Promise<Omit<RestoreSnapshotOptions, 'meta'> & { checkEngines(own: readonly string[]): Promise<void> }> {
   const { abortIfOngoing } = await import('@robustmq/broker-kafka');
   const { takesOver = false, tiers = [] } = options.continuation ?? {};
   return {
@@ -105,8 +105,10 @@ async function coreOptions<Instance extends EngineInstance>(
     ...SYSTEM_DEPENDENCIES,
     policy: config.policy,
     amend: new Map([['__transactions', abortIfOngoing]]),
-    async openEngines(own) {
-      for (const engine of config.engines) if (!own.includes(engine.name)) await refuseUsedDirectory(engine);
+    async checkEngines(own: readonly string[]) {
+      for (const engine of config.engines) if (!own.includes(engine.name)) await refuseUsedDirectory(config, engine);
+    },
+    async openEngines() {
       for (const given of config.engines) {
         const isAdopted = takesOver && tiers.some(({ instance }) => instance === given.name);
         // the instance that holds the snapshot stays with the engine that has read it
@@ -122,7 +124,9 @@ async function coreOptions<Instance extends EngineInstance>(
  * Throws if the engine's configured directory is not empty. If the old node's configuration is reused, this is the old
  * node's directory, and opening the engine would write to it.
  */
-async function refuseUsedDirectory({ name, config: { dir } }: ConfiguredEngine): Promise<void> {
+async function refuseUsedDirectory({ data }: Config, { name, config: { dir } }: ConfiguredEngine): Promise<void> {
+  if (dir === undefined && (await namesIn(join(data, 'engines', name, 'segments'))).length > 0)
+    throw notEmpty(`engine ${name} has segments`, 'Give it storage of its own, and begin with a new data directory');
   if (typeof dir === 'string' && (await namesIn(dir)).some((entry) => entry !== 'lost+found'))
     throw notEmpty(`${dir}, the directory of engine ${name}, is in use`, `Set engines.${name}.dir to a new directory`);
 }

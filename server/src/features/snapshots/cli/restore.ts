@@ -268,11 +268,11 @@ function dryRunText(continuation: Continuation | undefined): string {
 }
 
 function modeText({ takesOver, isLatest, tiers }: Continuation, engines: Engines): string {
-  const folders = [...engines.values()]
-    .filter(({ engine }) => engine.shelf !== undefined)
-    .map(
-      ({ name, engine }) => `On ${name} it uses the new folder ${engine.incarnation}; delete that after the drill\n`,
-    );
+  const folders = [...engines.values()].flatMap(({ name, engine, definition }) => {
+    if (engine.shelf) return `On ${name} it uses the new folder ${engine.incarnation}; delete that after the drill\n`;
+    // a dry run opens no real engine
+    return definition.openArchive ? `On ${name} it uses a new folder\n` : [];
+  });
   if (!takesOver)
     return `This was a drill: the old cluster keeps its stores. To replace it, use --old-cluster-is-gone\n${folders.join('')}`;
   const later = isLatest
