@@ -52,6 +52,7 @@ export async function startPlantedNode() {
   };
   return {
     url,
+    storage: node.storage,
     api,
     requestAs,
     /** Each permission is `OPERATION RESOURCE NAME`. */

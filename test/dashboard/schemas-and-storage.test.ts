@@ -121,9 +121,9 @@ test('a topic in three tiers shows where its records are, what they cost and wha
 });
 
 test('a segment that is past its retention shows what it is waiting for', async () => {
+  await node.plant('held', {}, () => [{ ageMs: DAY_MS, bytes: 1000, offsets: 1 }]);
   const annotations = holdAnnotations({ id: 'q', name: `queue ${MARKUP}` });
-  const settings = { retention: { ms: HOUR_MS }, annotations };
-  await node.plant('held', settings, () => [{ ageMs: DAY_MS, bytes: 1000, offsets: 1 }]);
+  await node.storage.alterTopic('held', { retention: { ms: HOUR_MS }, annotations });
   await open('topics/held');
   await expectText(/past retention, kept for a reader/, card('Storage'));
   await card('Segments of shard 0')
