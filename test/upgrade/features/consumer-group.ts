@@ -111,7 +111,8 @@ export class ConsumerGroup implements Feature {
       return (isIntact && committed >= count && this.#received.length >= count) || JSON.stringify(group);
     });
     if (this.#failure !== undefined) throw this.#failure;
-    assert.equal(new Set(this.#received).size, this.#received.length, 'the group read a record twice');
+    const traces = this.#deliveries.map(({ trace }) => trace.join('\n')).join('\n\n');
+    assert.equal(new Set(this.#received).size, this.#received.length, `the group read a record twice:\n${traces}`);
   }
 }
 

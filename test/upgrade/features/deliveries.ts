@@ -8,6 +8,7 @@ interface Delivery {
 export type TraceEvent = Delivery | string;
 
 const VALIDATION = /\/(\d+): \S+ \[(\d+)\]: querying broker for epoch validation of offset (\d+)/;
+const TRACE_LINES = 60;
 const SEEK = /Seek \S+ \[(\d+)\] to offset (\d+) \(leader epoch \d+\) \(v/;
 
 /**
@@ -20,6 +21,8 @@ export class Deliveries {
   /** The offset in each partition's latest validation, if a node with the fault was asked. */
   readonly #askedOffsets = new Map<number, number>();
   readonly #expectedAgain = new Set<string>();
+  /** The latest log lines, and the records that did not follow their predecessor, to explain a repeat. */
+  readonly trace: string[] = [];
   /** How many repeats were left out. */
   excused = 0;
 
@@ -28,9 +31,17 @@ export class Deliveries {
   }
 
   add(event: TraceEvent, faultyNodes: readonly number[]): void {
+    this.#addToTrace(event);
     if (typeof event === 'string') this.#addLine(event, faultyNodes);
     else if (this.#expectedAgain.delete(JSON.stringify(event))) this.excused++;
     else this.#received.push(event);
+  }
+
+  #addToTrace(event: TraceEvent): void {
+    const isNext = ({ partition, offset }: Delivery): boolean =>
+      this.#received.findLast((record) => record.partition === partition)?.offset === offset - 1;
+    if (typeof event !== 'string' && isNext(event)) return;
+    if (this.trace.push(`${new Date().toISOString()} ${JSON.stringify(event)}`) > TRACE_LINES) this.trace.shift();
   }
 
   #addLine(line: string, faultyNodes: readonly number[]): void {
