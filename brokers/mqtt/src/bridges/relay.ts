@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib';
 import type { Timer } from '@robustmq/core';
+import { Condition } from '@robustmq/core/internal';
 import type { Connack } from '../codec/packet/connack.ts';
 import type { Version } from '../codec/packet/connect.ts';
 import { encodePacket } from '../codec/packet/packet.ts';
@@ -37,8 +38,6 @@ export interface RelayOptions extends Omit<HoldOptions, 'signal' | 'local' | 're
   readonly outgoing: Outgoing;
   /** Of the latest incoming QoS 2 message with each packet id. */
   readonly checksums: Map<number, number>;
-  /** The previous attempt got no CONNACK, which may have announced a new session. */
-  readonly mayBeNewSession: boolean;
 }
 
 interface Ends {
@@ -72,8 +71,9 @@ export class Relay {
   readonly #retries: HeldRetries;
   /** Packet ids that the relay itself has released in the local session. */
   readonly #released = new Set<number>();
-  /** The open incoming exchanges that the other broker has not resumed, if its session may be a new one. */
-  readonly #unresumed: Set<number>;
+  /** The incoming QoS 2 exchanges of earlier connections, until they are resent or their release is stored. */
+  readonly #inherited: Set<number>;
+  readonly #releaseStored = new Condition();
   #oldest: { readonly message: OutgoingMessage; readonly since: number } | undefined;
   #isSending = false;
   #timer: { readonly at: number; readonly timer: Timer } | undefined;
@@ -109,10 +109,7 @@ export class Relay {
       queuesChanged: () => this.send(),
       isCheapToReconnect: () => connack.sessionPresent && this.ledger === undefined,
     });
-    // A new session at the other broker never releases the packet ids of its predecessor. It uses them again, and those
-    // messages would be taken for duplicates.
-    for (const packetId of connack.sessionPresent ? [] : local.session.received) this.#release(packetId);
-    this.#unresumed = new Set(options.mayBeNewSession && connack.sessionPresent ? local.session.received : []);
+    this.#inherited = new Set(local.session.received);
     local.forwardTo({
       packet: (packet) => this.#fromLocal(packet),
       stored: () => options.counters.forwarded.in.value++,
@@ -142,6 +139,22 @@ export class Relay {
     return now - (this.#oldest?.since ?? now) > timeoutMs;
   }
 
+  /**
+   * Must precede the SUBSCRIBE. A new session at the other broker, whose CONNACK may have been lost, uses the ids of
+   * these exchanges again, and its messages would be taken for duplicates. The PUBREC keeps an old one from resending.
+   */
+  async endInherited(ping: () => Promise<void>): Promise<void> {
+    const open = (): number[] => [...this.#inherited].filter((packetId) => this.#local.session.received.has(packetId));
+    const mayResume = (): boolean => this.#connack.sessionPresent && open().length > 0;
+    if (mayResume()) await ping();
+    if (mayResume()) {
+      for (const packetId of open()) this.#remote.send({ type: 'pubrec', packetId, reason: REASON.success });
+      await ping();
+    }
+    for (const packetId of open()) this.#release(packetId);
+    while (this.#inherited.size > 0) await this.#releaseStored.wait();
+  }
+
   /** Starts the outgoing messages. Until then, the bridge's own requests may use any free packet id. */
   start(): void {
     this.#isSending = true;
@@ -165,7 +178,6 @@ export class Relay {
   }
 
   fromRemote(packet: MessagePacket | { readonly type: 'pingresp' }): void {
-    if (packet.type === 'publish' || packet.type === 'pubrel') this.#unresumed.delete(packet.packetId);
     if (packet.type === 'pingresp') this.outgoing.pinged();
     else if (packet.type === 'publish') this.#incoming(packet);
     else if (packet.type === 'puback' || packet.type === 'pubrec')
@@ -180,8 +192,6 @@ export class Relay {
     this.#isSending = false;
     this.#timer?.timer.cancel();
     this.#queue.close();
-    // a session that had them would have resumed them by the end of the exchange of retained messages
-    for (const packetId of this.ledger === undefined ? this.#unresumed : []) this.#release(packetId);
     const cause = reason === REASON.notAuthorized ? 'denied' : 'peer';
     this.ending = this.outgoing.closed(isByPeer ? cause : 'local', this.#options.clock.monotonic());
     if (this.ending.isDenial) this.#retries.pause();
@@ -201,13 +211,14 @@ export class Relay {
     this.#local.receive({ type: 'pubrel', packetId, reason: REASON.success });
   }
 
-  /** The CONNACK that announced a new session may have been lost, so only the message shows that its id is reused. */
+  /** A broker that restarts from an older copy of the session uses packet ids again. */
   #releaseIfReused({ packetId, topic, payload, dup }: Publish): void {
     const { checksums } = this.#options;
     const checksum = crc32(payload, crc32(topic));
     const isNew = !dup || (checksums.get(packetId) ?? checksum) !== checksum;
     if (isNew && this.#local.session.received.has(packetId)) this.#release(packetId);
     checksums.set(packetId, checksum);
+    this.#inherited.delete(packetId);
   }
 
   #incoming(packet: Publish): void {
@@ -241,6 +252,8 @@ export class Relay {
   }
 
   #fromLocal(packet: MessagePacket): void {
+    if (packet.type === 'pubcomp') this.#inherited.delete(packet.packetId);
+    if (packet.type === 'pubcomp') this.#releaseStored.notifyAll();
     if (packet.type === 'publish') {
       const { packetId, qos, retain, topic } = packet;
       if (qos > 0) this.lastPacketId = packetId;

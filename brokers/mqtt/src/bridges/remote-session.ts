@@ -111,7 +111,7 @@ export class RemoteSession {
   }
 
   #onConnack(connack: Connack): void {
-    const { settings, rules } = this.#options;
+    const { settings } = this.#options;
     if (connack.code !== REASON.success) {
       this.close(`the other broker refused the connection: ${refusalText(connack.code, settings)}`);
       return;
@@ -122,12 +122,22 @@ export class RemoteSession {
     if (!connack.sessionPresent) this.#options.session.isSubscribed = false;
     const { signal } = this.#closed;
     this.#relay = new Relay(this.#options, { local: this.#local, remote: this.#link, connack, signal, fail });
-    const obsolete = [...this.#options.subscribed.keys()].filter((filter) => !rules.in.filters.has(filter));
-    if (obsolete.length === 0 || !connack.sessionPresent) this.#subscribe(connack);
-    else {
-      const unsubscribe = encodeUnsubscribe(this.#freePacketId(), obsolete, this.#options.version);
-      this.#request(unsubscribe, 'unsuback', () => this.#subscribe(connack));
-    }
+    this.#resume(this.#relay, connack).catch((error: unknown) => fail(errorMessage(error)));
+  }
+
+  async #resume(relay: Relay, connack: Connack): Promise<void> {
+    const [{ subscribed, rules, version }, { signal }] = [this.#options, this.#closed];
+    await relay.endInherited(() => this.#ping().then(() => signal.throwIfAborted()));
+    signal.throwIfAborted();
+    const obsolete = [...subscribed.keys()].filter((filter) => !rules.in.filters.has(filter));
+    const subscribe = (): void => this.#subscribe(connack);
+    if (obsolete.length === 0 || !connack.sessionPresent) subscribe();
+    else this.#request(encodeUnsubscribe(this.#freePacketId(), obsolete, version), 'unsuback', subscribe);
+  }
+
+  #ping(): Promise<void> {
+    this.#link.write(PINGREQ);
+    return this.#pinged.wait();
   }
 
   #subscribe({ sessionPresent }: Connack): void {
@@ -201,10 +211,7 @@ export class RemoteSession {
         signal.throwIfAborted();
         return new Promise((resolve) => this.#requestFilters(filters, () => resolve()));
       },
-      ping: () => {
-        this.#link.write(PINGREQ);
-        return this.#pinged.wait();
-      },
+      ping: () => this.#ping(),
     });
     while (!signal.aborted)
       try {

@@ -132,7 +132,6 @@ export class RunningBridge {
   async #attempt(): Promise<string> {
     const { ctx, settings, counters, marks } = this.#options;
     const syncedAt = this.#remote?.relay?.ending.isDenial ? this.#remote.syncedAt : undefined;
-    const mayBeNewSession = this.#remote?.relay === undefined;
     this.#remote = undefined;
     // A node that was paused may have been replaced. It must not take the sessions back from its successor.
     const row = await this.#ownRow();
@@ -153,7 +152,6 @@ export class RunningBridge {
       marks: settings.loopDetection ? marks : undefined,
       outgoing: this.#outgoing,
       checksums: this.#checksums,
-      mayBeNewSession,
       held: this.#held,
       holdMs: settings.dropRefusedAfterMs ?? HOLD_MS,
       deadLetters: this.#deadLetters,

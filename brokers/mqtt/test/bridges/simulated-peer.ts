@@ -16,6 +16,9 @@ export class SimulatedPeer {
   /** Returns a reason code, `close`, or `deny and close`. */
   answer = (_name, _payload) => 0;
   delayMs = () => 0;
+  onSubscribed = () => {};
+  /** Whether it resumes its open exchanges on a new connection. */
+  resends = true;
   isUp = true;
   connections = 0;
   readonly #clock;
@@ -90,10 +93,11 @@ export class SimulatedPeer {
       Object.assign(this.#link, { version: packet.protocolVersion, isConnected: true });
       this.#send({ cmd: 'connack', returnCode: 0, reasonCode: 0, sessionPresent: this.#hasSession });
       this.#hasSession = true;
-      for (const message of this.outbox) this.#offer(message);
+      for (const message of this.resends ? this.outbox : []) this.#offer(message);
     } else if (cmd === 'subscribe') {
       this.isSubscribed = true;
       this.#send({ cmd: 'suback', messageId, granted: packet.subscriptions.map(({ qos }) => qos) });
+      this.onSubscribed();
     } else if (cmd === 'pingreq') this.#send({ cmd: 'pingresp' });
     else if (cmd === 'pubrel')
       this.#send({ cmd: 'pubcomp', messageId, reasonCode: this.unreleased.delete(messageId) ? 0 : 0x92 });

@@ -45,7 +45,10 @@ test('QoS 2 messages that passed unanswered are not repeated when their name is 
   await closeWorlds();
 });
 
-test('an incoming message is not taken for one of a session that was lost with its CONNACK', async () => {
+test.each([
+  ['a link that stays up', 1],
+  ['a link that breaks again at once', 2],
+])('an incoming message is not taken for one of a session that was lost with its CONNACK: %s', async (_, breaks) => {
   const clock = new VirtualClock();
   peer = new SimulatedPeer(clock);
   const site = await openSite(clock, new SeededRandom(1), 4);
@@ -57,13 +60,38 @@ test('an incoming message is not taken for one of a session that was lost with i
   await clock.advance(50);
   peer.forgetSession();
   const { connections } = peer;
-  peer.cuts = () => peer.connections === connections + 1;
+  // the first connection ends before its CONNACK, and the second after it
+  peer.cuts = (packets) =>
+    peer.connections <= connections + breaks && packets >= 2 * (peer.connections - connections) - 1;
+  // the link breaks once more, as soon as the new session has its subscription and a message
+  peer.onSubscribed = () => {
+    peer.onSubscribed = () => {};
+    peer.publish('in/a', 'ON', 2);
+    peer.cut();
+  };
+  await site.until(() => peer.isSubscribed && peer.outbox.length === 0);
+  expect((await site.values('in')).filter((value) => value === 'ON')).toHaveLength(2);
+  await site.close();
+  await closeWorlds();
+});
+
+test('an incoming message is not repeated if the other broker resends it late', async () => {
+  const clock = new VirtualClock();
+  peer = new SimulatedPeer(clock);
+  const site = await openSite(clock, new SeededRandom(1), 4);
   await site.until(() => peer.isSubscribed);
   await clock.advance(5000);
+  // the PUBREC is lost, and then a CONNACK
   peer.publish('in/a', 'ON', 2);
+  const { connections } = peer;
+  peer.cuts = () => peer.connections <= connections + 1;
+  peer.resends = false;
+  await site.until(() => peer.connections === connections + 2);
+  await clock.advance(5000);
+  peer.resends = true;
   peer.cut();
   await site.until(() => peer.outbox.length === 0);
-  expect((await site.values('in')).filter((value) => value === 'ON')).toHaveLength(2);
+  expect((await site.values('in')).filter((value) => value === 'ON')).toHaveLength(1);
   await site.close();
   await closeWorlds();
 });
