@@ -205,32 +205,57 @@ test('a broker that limits its rate by closing gets at most three connections a 
   expect(late.length / ((late.at(-1) - late[0]) / 1000)).toBeLessThanOrEqual(3);
 });
 
-test('after a limit was lowered while connected, the size is blamed and not the name', () => {
+test('after a limit was lowered while connected, the size is blamed if the name has small messages too', () => {
+  const result = play([...Array(11).fill('a'), ...Array(200).fill('b')], {
+    answer: (id) => (id > 1 && id < 11 ? 'close' : 0),
+    bytesOf: (id) => (id < 11 ? 5000 : 10),
+    isOffered: (id, { connections }) => id <= 11 + connections,
+    closeMs: 10,
+  });
+  expect([result.dead, result.held]).toEqual([ids(10).slice(1), []]);
+});
+
+test('a name that begins to end connections is held, even if its messages are the largest', () => {
   const result = play([...Array(10).fill('a'), ...Array(200).fill('b')], {
-    answer: (id) => (id > 1 && id < 10 ? 'close' : 0),
-    bytesOf: (id) => (id < 10 ? 5000 : 10),
+    answer: (id) => (id > 1 && id <= 10 ? 'close' : 0),
+    bytesOf: (id) => (id <= 10 ? 400 + id * (id === 1 ? 20 : -1) : 10),
     isOffered: (id, { connections }) => id <= 10 + connections,
     closeMs: 10,
   });
-  expect([result.dead, result.held]).toEqual([ids(9).slice(1), []]);
+  expect([result.dead, result.held]).toEqual([[2, 3], ids(10).slice(3)]);
 });
 
-test('oversized messages with many names are given up one after another, and delay another name only briefly', () => {
+test.each([1, 0])('a name waits only briefly for smaller suspects, after %i of its messages have passed', (before) => {
+  const passes = [0];
+  const isBad = (id) => id > before && id <= 10 + before;
+  play([...Array(before).fill('b'), ...ids(10).map(String), ...Array(300).fill('b')], {
+    answer: (id, _, now) => (isBad(id) ? 'close' : passes.push(now) && 0),
+    bytesOf: (id) => (isBad(id) ? 300 : 400),
+    isOffered: (id, { connections }) => id <= 11 + connections,
+    closeMs: 10,
+  });
+  expect(Math.max(...passes.slice(1, 100).map((at, last) => at - passes[last]))).toBeLessThan(20_000);
+});
+
+test.each([
+  [0, 20_000],
+  [50, 100_000],
+])('oversized messages with many names, %i bytes apart, delay another name only briefly', (step, totalMs) => {
   const [closings, passes] = [[], []];
   const answer = (id, _, now) => {
     (id <= 40 ? closings : passes).push(now);
     return id <= 40 ? 'close' : 0;
   };
-  const result = play([...ids(40).map(String), ...Array(300).fill('small')], {
+  const result = play([...ids(40).map(String), ...Array(900).fill('small')], {
     answer,
-    bytesOf: (id) => (id <= 40 ? 5000 : 10),
+    bytesOf: (id) => (id <= 40 ? 5000 - id * step : 10),
     // one at a time, as from a steady publisher
     isOffered: (id, { connections }) => id <= 40 + connections,
     closeMs: 10,
   });
   expect(result.dead).toEqual(ids(40));
   expect(passes[0]).toBeLessThan(3000);
-  expect(closings.at(-1)).toBeLessThan(20_000);
+  expect(closings.at(-1)).toBeLessThan(totalMs);
 });
 
 test('a size is no longer blamed once the link has failed by itself', () => {

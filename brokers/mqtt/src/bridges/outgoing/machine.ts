@@ -11,7 +11,7 @@ import { FAILURE } from '../../session/session.ts';
 import { EMPTY_PUBLISH } from '../client-codec.ts';
 import { MAX_WINDOW } from '../settings.ts';
 import { isSuspect, type OutgoingMessage, type Refusal } from './message.ts';
-import { type Ending, Refusals, SMALL_BYTES } from './refusals.ts';
+import { type Ending, Refusals } from './refusals.ts';
 
 /** The first delay before a message is tried again. */
 export const RETRY_MS = 1000;
@@ -87,9 +87,7 @@ export class Outgoing {
   /** Whether the message waits for a retry, or behind one that does. */
   isDeferred(packetId: number): boolean {
     const { state, packet } = this.#messages.get(packetId) ?? {};
-    return (
-      state === 'retrying' || this.#line.some((other) => blocksName(other) && other.packet.topic === packet?.topic)
-    );
+    return state === 'retrying' || this.#line.some((one) => blocksName(one) && one.packet.topic === packet?.topic);
   }
 
   hasDeferredRetained(name: string): boolean {
@@ -261,16 +259,16 @@ export class Outgoing {
     // held messages are older than the others with their name, although they join the line later
     const keyOf = ({ isHeld, packet }: OutgoingMessage): string => `${isHeld} ${packet.topic}`;
     let blocked: Set<string> | undefined;
-    // those as large as a suspect wait for its finding, so that each does not end connections meanwhile
-    let maxBytes = Infinity;
+    // if nothing small passes to prove a suspect, the newest name may try in spite of its size
+    let [maxBytes, exempt] = [Infinity, ''];
     for (const message of this.#line) {
       const { state, packet } = message;
       if (this.refusals.mayOvertake(message, now)) return message;
       if (packet.qos > 0 && blocked?.has(keyOf(message))) continue;
-      const { length } = packet.payload;
-      const isTooLarge = length >= maxBytes && packet.qos > 0 && !isSuspect(message);
-      if (blocksName(message) && !message.finding && length > SMALL_BYTES) maxBytes = Math.min(maxBytes, length);
-      if (isTooLarge || blocksName(message) || this.#waitsForHeld(message, port))
+      const isTooLarge = packet.payload.length > maxBytes && packet.qos > 0 && !isSuspect(message);
+      if (message.finding && message.proofs === 0) exempt = this.#line.at(-1)?.packet.topic ?? '';
+      if (blocksName(message) && !message.finding) maxBytes = Math.min(maxBytes, this.refusals.safeBytes(packet, now));
+      if ((isTooLarge && packet.topic !== exempt) || blocksName(message) || this.#waitsForHeld(message, port))
         blocked = (blocked ?? new Set()).add(keyOf(message));
       else if (state === 'retrying') continue;
       else if (!port.hasRefusals || !this.#lacksPermit(packet, now)) return message;

@@ -20,7 +20,7 @@ const BLAME_MS = 2000;
 const MAX_EXPOSURE_MS = 60_000;
 /** A message may test an earlier one only this soon after its strike. Later, the other broker may have recovered. */
 const TEST_WITHIN_MS = 30_000;
-export const SMALL_BYTES = 255; // no broker's size limit is this low
+const SMALL_BYTES = 255; // no broker's size limit is this low
 const DOUBT_MS = 600_000;
 /** The strikes that it takes to blame a message, once another has shown that the other broker works. */
 const PROOFS = 3;
@@ -52,8 +52,8 @@ export class Refusals {
   readonly #limitMs: number | undefined;
   /** The number of blamed messages of each name, since the other broker last accepted one of it. */
   readonly #names = new Map<string, number>();
-  /** The largest payload that was accepted since the latest first strike, and the smallest that was blamed. */
-  readonly #bytes = { accepted: SMALL_BYTES, blamed: Infinity };
+  /** The largest payload that was accepted, the largest since the latest first strike, and the smallest blamed one. */
+  readonly #bytes = { accepted: SMALL_BYTES, lately: SMALL_BYTES, blamed: Infinity };
   #doubtsLinkUntil = -Infinity;
   #struckAt = -Infinity;
   #accepted = 0;
@@ -75,14 +75,14 @@ export class Refusals {
     if (message.strikes > 0) this.#acquit(all, now);
     if (reason >= FAILURE) return;
     this.#accepted++;
-    this.#bytes.accepted = Math.max(this.#bytes.accepted, payload.length);
+    for (const key of ['accepted', 'lately'] as const) this.#bytes[key] = Math.max(this.#bytes[key], payload.length);
     if (payload.length >= this.#bytes.blamed) this.#bytes.blamed = Infinity;
     if (this.#names.size > 0) this.#names.delete(topic);
   }
 
   /** Records the refusal and its verdict in the message. `all` are the messages in the window. */
   refused(message: OutgoingMessage, answer: Refusal, all: readonly OutgoingMessage[], now: number): Verdict {
-    if (answer === 'closed') this.#strike(message, now);
+    if (answer === 'closed') this.#strike(message, all, now);
     const verdict = this.#decide(message, answer, all, now);
     message.refusal = { answer, verdict, since: message.refusal?.since ?? now, accepted: this.#accepted };
     message.hasNamePassed = false;
@@ -109,7 +109,8 @@ export class Refusals {
     if (message.finding === 'closing' && message.proofs === 0) this.#chooseTest(suspect.topic, line, now);
     const hasProgressed = before === undefined || this.isBeingProven(message);
     const isLikely = isSuspect(message) || this.#isTooLarge(suspect);
-    const isQuick = hasProgressed && isLikely && all.filter(isSuspect).length <= MAX_QUICK_SUSPECTS;
+    const undecided = all.filter((one) => isSuspect(one) && !one.finding).length;
+    const isQuick = hasProgressed && isLikely && undecided <= MAX_QUICK_SUSPECTS;
     const quickMs = QUICK_MS[now < this.#doubtsLinkUntil ? 'doubtful' : 'usual'];
     return { hasProgressed, delayMs: isQuick || this.#test !== undefined ? quickMs : undefined, suspect };
   }
@@ -121,6 +122,12 @@ export class Refusals {
   /** A message that may end the connection is sent alone, so that the end can be attributed. */
   goesAlone(message: OutgoingMessage): boolean {
     return message.strikes > 0 || message === this.#test?.message || this.#isTooLarge(message.packet);
+  }
+
+  /** Larger messages may share the suspect's fault. They wait for its finding, so that they end no connections. */
+  safeBytes({ payload: { length } }: Publish, now: number): number {
+    const { accepted } = this.#bytes;
+    return length <= accepted || now < this.#doubtsLinkUntil ? Infinity : Math.max(accepted, length / 4);
   }
 
   aboutName({ state, refusal, packet }: OutgoingMessage): NameAnswer {
@@ -174,13 +181,15 @@ export class Refusals {
     this.#closedOnQos0At = now;
   }
 
-  #strike(message: OutgoingMessage, now: number): void {
+  #strike(message: OutgoingMessage, all: readonly OutgoingMessage[], now: number): void {
     const { topic, payload } = message.packet;
     if (now - this.#struckAt > NAME_TIMEOUT_MS) this.#bytes.blamed = Infinity;
-    if (message.strikes === 0) this.#bytes.accepted = SMALL_BYTES;
+    if (message.strikes === 0) this.#bytes.lately = SMALL_BYTES;
     this.#struckAt = now;
     message.exposureMs = now - message.at > MAX_EXPOSURE_MS ? 0 : now - message.at;
-    const isLarge = payload.length > this.#bytes.accepted;
+    // a size that has passed is blamed only if a small message of the name waits, which shows whether that was right
+    const hasSmall = all.some(({ packet }) => packet.topic === topic && packet.payload.length <= this.#bytes.lately);
+    const isLarge = payload.length > this.#bytes[hasSmall ? 'lately' : 'accepted'];
     if (this.#isOvertaken(message) || (message.finding && message.proofs > 0)) message.proofs++;
     const isKnown = message.proofs > 0 && (this.#isTooLarge(message.packet) || (!isLarge && this.#names.has(topic)));
     const needed = STRIKES[now < this.#doubtsLinkUntil ? 'doubtful' : isKnown ? 'known' : 'usual'];
