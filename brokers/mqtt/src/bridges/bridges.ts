@@ -180,40 +180,35 @@ export class Bridges {
   }
 
   #configure(settings: BridgeSettings): void {
-    const { metrics } = this.#ctx;
     const labels = { bridge: settings.name };
+    const gauge = (name: string, help: string, read: () => number) => this.#ctx.metrics.gauge(name, help, read, labels);
     const logger = this.#ctx.logger.child(labels);
     const bridge: Configured = { settings, logger, counters: new BridgeCounters(settings.name, this.#ctx, logger) };
     this.#configured.set(settings.name, bridge);
-    metrics.gauge(
+    gauge(
       'robust_mqtt_bridge_connected',
       '1 if this node runs a bridge to another MQTT broker and it is connected and not stalled',
       () => Number(bridge.running?.isConnected === true && !bridge.running.isStalled),
-      labels,
     );
-    metrics.gauge(
+    gauge(
       'robust_mqtt_bridge_disconnected',
       '1 if this node runs a bridge to another MQTT broker and it is not connected',
       () => Number(bridge.running?.isConnected === false),
-      labels,
     );
-    metrics.gauge(
+    gauge(
       'robust_mqtt_bridge_stalled',
       '1 if this node runs a bridge to another MQTT broker that has passed nothing on for 30 s in a direction with messages',
       () => Number(bridge.running?.isStalled === true),
-      labels,
     );
-    metrics.gauge(
+    gauge(
       'robust_mqtt_bridge_held',
       'Messages that a bridge to another MQTT broker holds and retries because their names are refused',
       () => bridge.running?.held ?? 0,
-      labels,
     );
-    metrics.gauge(
+    gauge(
       'robust_mqtt_bridge_lag',
       'Offsets that a bridge to another MQTT broker has yet to read and send, on the node that runs it',
       () => bridge.running?.lag ?? 0,
-      labels,
     );
   }
 

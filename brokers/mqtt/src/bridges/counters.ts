@@ -22,35 +22,29 @@ export class BridgeCounters {
   constructor(bridge: string, { metrics, clock }: { metrics: Metrics; clock: Clock }, logger: Logger) {
     this.#logger = logger;
     this.#limit = new LogLimit(clock);
+    const counter = (name: string, help: string, labels = {}) => metrics.counter(name, help, { bridge, ...labels });
     const forwarded = (direction: Direction): Counter =>
-      metrics.counter('robust_mqtt_bridge_messages_total', 'Messages that a bridge to another MQTT broker passed on', {
-        bridge,
+      counter('robust_mqtt_bridge_messages_total', 'Messages that a bridge to another MQTT broker passed on', {
         direction,
       });
     this.forwarded = { in: forwarded('in'), out: forwarded('out') };
-    this.skipped = metrics.counter(
+    this.skipped = counter(
       'robust_mqtt_bridge_skipped_total',
       'Offsets that retention removed before a bridge to another MQTT broker had read them',
-      { bridge },
     );
-    this.failures = metrics.counter(
+    this.failures = counter(
       'robust_mqtt_bridge_failures_total',
       'Times a bridge to another MQTT broker failed to connect or lost its connection',
-      { bridge },
     );
-    this.deadLetters = metrics.counter(
+    this.deadLetters = counter(
       'robust_mqtt_bridge_dead_letters_total',
       'Refused messages that a bridge to another MQTT broker wrote to its dead-letter topic',
-      { bridge },
     );
+    const help = 'Messages that a bridge to another MQTT broker did not pass on';
     for (const direction of ['in', 'out'])
       for (const reason of DROP_REASONS) {
-        const counter = metrics.counter(
-          'robust_mqtt_bridge_dropped_total',
-          'Messages that a bridge to another MQTT broker did not pass on',
-          { bridge, direction, reason },
-        );
-        this.#dropped.set(`${direction} ${reason}`, counter);
+        const dropped = counter('robust_mqtt_bridge_dropped_total', help, { direction, reason });
+        this.#dropped.set(`${direction} ${reason}`, dropped);
       }
   }
 

@@ -253,23 +253,14 @@ export class LocalClient extends Connection {
   }
 
   override send(packet: Outgoing): void {
-    switch (packet.type) {
-      case 'connack':
-        this.session.writable(false);
-        this.session.isNoLocal = true;
-        this.#onReply?.(packet);
-        return;
-      case 'suback':
-      case 'unsuback':
-        this.#onReply?.(packet);
-        return;
-      case 'pingresp':
-      case 'disconnect':
-        return;
-      default:
-        if (this.#events === undefined) this.#early.push(packet);
-        else this.#events.packet(packet);
+    if (packet.type === 'connack') {
+      this.session.writable(false);
+      this.session.isNoLocal = true;
     }
+    if (packet.type === 'connack' || packet.type === 'suback' || packet.type === 'unsuback') this.#onReply?.(packet);
+    else if (packet.type === 'pingresp' || packet.type === 'disconnect') return;
+    else if (this.#events === undefined) this.#early.push(packet);
+    else this.#events.packet(packet);
   }
 
   /** This connection stays open while the link is down, so its events would mislead. */
