@@ -108,13 +108,10 @@ async function refuseForeign(path: string): Promise<void> {
   // a journal on its own volume has survived the loss of the main disk
   const leftover = foreign.join() === 'engines' ? await leftoverClusterDataError(path) : undefined;
   if (leftover !== undefined) throw leftover;
-  throw new RobustError(
-    'DATA_FOREIGN',
-    `${path} is not empty and is not a RobustMQ data directory: it has ${foreign.slice(0, 3).join(', ')}`,
-    {
-      hint: `Use an empty or new directory. If this was a RobustMQ data directory, its ${FORMAT_FILE} file is missing: restore it`,
-    },
-  );
+  const message = `${path} is not empty and is not a RobustMQ data directory: it has ${foreign.slice(0, 3).join(', ')}`;
+  throw new RobustError('DATA_FOREIGN', message, {
+    hint: `Use an empty or new directory. If this was a RobustMQ data directory, its ${FORMAT_FILE} file is missing: restore it`,
+  });
 }
 
 async function checkFormat(path: string): Promise<void> {
@@ -127,15 +124,10 @@ async function checkFormat(path: string): Promise<void> {
       where: file,
       hint: `It should hold the line "robustmq data ${DATA_FORMAT}" for data written by this server; restore it`,
     });
-  if (format > DATA_FORMAT)
-    throw new StorageError(
-      'FORMAT_TOO_NEW',
-      `the data has format ${format}, but this server supports only up to ${DATA_FORMAT}`,
-      {
-        where: path,
-        hint: 'Start the newer server that wrote it, or use another data directory',
-      },
-    );
+  if (format <= DATA_FORMAT) return;
+  const message = `the data has format ${format}, but this server supports only up to ${DATA_FORMAT}`;
+  const hint = 'Start the newer server that wrote it, or use another data directory';
+  throw new StorageError('FORMAT_TOO_NEW', message, { where: path, hint });
 }
 
 function parseFormat(text: string): number | undefined {

@@ -96,11 +96,8 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
   const findings: Findings = { unrestored: [], unread: {} };
   const { folder, manifest, damaged } = await choose(call, store, until);
   await using readers = new OpenReaders();
-  const continues =
-    manifest.scheduled !== undefined ||
-    operands.length === 0 ||
-    flags.has('old-cluster-is-gone') ||
-    flags.has('accept-loss');
+  const isManualByName = manifest.scheduled === undefined && operands.length > 0;
+  const continues = !isManualByName || flags.has('old-cluster-is-gone') || flags.has('accept-loss');
   const orphans = new Orphans();
   const continuation: Continuation | undefined = continues
     ? {
@@ -135,6 +132,7 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
   const later = topics.flatMap(({ name, isAfterCut }) => (isAfterCut ? name : []));
   // the manifest's decoder has checked the shape
   const commands = engineCommands((manifest.addedEngines ?? { instances: [] }) as SavedEngines, config);
+  const unchecked = continuation?.takesOver ? ' It did not check whether the old cluster is still running.' : '';
   return printResult(
     call,
     {
@@ -166,7 +164,7 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
         startText(config, topics),
         commands.length === 0 ? '' : "Then repeat the old cluster's changes to its engine instances:\n",
         ...commands.map((command) => `  ${command}\n`),
-        isDryRun ? dryRunText(continuation) : '',
+        isDryRun ? `This was a dry run: nothing was changed.${unchecked}\n` : '',
       ].join(''),
   );
 }
@@ -238,13 +236,10 @@ async function continuationOf(
       const isIntended = unrestored.every(({ cause }) => cause === 'deleted' || cause === 'replaced');
       if (flags.has('accept-loss') || (!isUnknown && isIntended)) return;
       io.out(flags.has('json') ? `${JSON.stringify(findings)}\n` : findingsText(findings));
-      throw new StorageError(
-        'SEGMENT_LOST',
-        `snapshot ${manifest.name} was not restored, because records may be missing`,
-        {
-          hint: 'Make the stores readable, choose an earlier snapshot with --at, or restore the rest with --accept-loss',
-        },
-      );
+      const message = `snapshot ${manifest.name} was not restored, because records may be missing`;
+      throw new StorageError('SEGMENT_LOST', message, {
+        hint: 'Make the stores readable, choose an earlier snapshot with --at, or restore the rest with --accept-loss',
+      });
     },
   };
 }
@@ -260,11 +255,6 @@ function shardsText(shards: readonly ShardReport[]): string {
     return [topic, shard, text(kept), text(holes), next];
   });
   return rows.length > 0 ? table(['TOPIC', 'SHARD', 'OFFSETS KEPT', 'GAPS', 'NEXT OFFSET'], rows) : '';
-}
-
-function dryRunText(continuation: Continuation | undefined): string {
-  const unchecked = continuation?.takesOver ? ' It did not check whether the old cluster is still running.' : '';
-  return `This was a dry run: nothing was changed.${unchecked}\n`;
 }
 
 function modeText({ takesOver, isLatest, tiers }: Continuation, engines: Engines): string {
