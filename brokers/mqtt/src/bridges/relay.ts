@@ -76,6 +76,8 @@ export class Relay {
   readonly #releaseStored = new Condition();
   #oldest: { readonly message: OutgoingMessage; readonly since: number } | undefined;
   #isSending = false;
+  /** Whether the other broker has sent a message or a PUBREL, which a session without subscriptions would not. */
+  #hasResumed = false;
   #timer: { readonly at: number; readonly timer: Timer } | undefined;
 
   constructor(options: RelayOptions, ends: Ends) {
@@ -147,6 +149,7 @@ export class Relay {
     const open = (): number[] => [...this.#inherited].filter((packetId) => this.#local.session.received.has(packetId));
     const mayResume = (): boolean => this.#connack.sessionPresent && open().length > 0;
     if (mayResume()) await ping();
+    if (this.#hasResumed) return;
     if (mayResume()) {
       for (const packetId of open()) this.#remote.send({ type: 'pubrec', packetId, reason: REASON.success });
       await ping();
@@ -178,6 +181,7 @@ export class Relay {
   }
 
   fromRemote(packet: MessagePacket | { readonly type: 'pingresp' }): void {
+    this.#hasResumed ||= packet.type === 'publish' || packet.type === 'pubrel';
     if (packet.type === 'pingresp') this.outgoing.pinged();
     else if (packet.type === 'publish') this.#incoming(packet);
     else if (packet.type === 'puback' || packet.type === 'pubrec')

@@ -19,6 +19,8 @@ export class SimulatedPeer {
   onSubscribed = () => {};
   /** Whether it resumes its open exchanges on a new connection. */
   resends = true;
+  /** As mosquitto after a restart, it queues such a message again, and answers its PUBREC without ending it. */
+  isQueued = (_message) => false;
   isUp = true;
   connections = 0;
   readonly #clock;
@@ -88,12 +90,12 @@ export class SimulatedPeer {
 
   #handle(packet) {
     const { cmd, messageId } = packet;
-    const at = this.outbox.findIndex((message) => message.messageId === messageId);
+    const at = this.outbox.findIndex((message) => message.messageId === messageId && !this.isQueued(message));
     if (cmd === 'connect') {
       Object.assign(this.#link, { version: packet.protocolVersion, isConnected: true });
       this.#send({ cmd: 'connack', returnCode: 0, reasonCode: 0, sessionPresent: this.#hasSession });
       this.#hasSession = true;
-      for (const message of this.resends ? this.outbox : []) this.#offer(message);
+      for (const message of this.resends ? this.outbox : []) if (!this.isQueued(message)) this.#offer(message);
     } else if (cmd === 'subscribe') {
       this.isSubscribed = true;
       this.#send({ cmd: 'suback', messageId, granted: packet.subscriptions.map(({ qos }) => qos) });
@@ -102,6 +104,7 @@ export class SimulatedPeer {
     else if (cmd === 'pubrel')
       this.#send({ cmd: 'pubcomp', messageId, reasonCode: this.unreleased.delete(messageId) ? 0 : 0x92 });
     else if (cmd === 'pubrec' && at >= 0) this.#offer(Object.assign(this.outbox[at], { isReceived: true }));
+    else if (cmd === 'pubrec') this.#send({ cmd: 'pubrel', messageId });
     else if ((cmd === 'puback' || cmd === 'pubcomp') && at >= 0) this.outbox.splice(at, 1);
     else if (cmd === 'publish') this.#receive(packet);
   }

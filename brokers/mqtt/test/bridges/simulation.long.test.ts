@@ -75,20 +75,23 @@ test.each([
   await closeWorlds();
 });
 
-test('an incoming message is not repeated if the other broker resends it late', async () => {
+test.each([
+  ['all', { resends: false }],
+  ['some', { isQueued: ({ payload }) => payload === 'ON' }],
+])('an incoming message is not repeated if the other broker resends %s of them late', async (_, fault) => {
   const clock = new VirtualClock();
   peer = new SimulatedPeer(clock);
   const site = await openSite(clock, new SeededRandom(1), 4);
   await site.until(() => peer.isSubscribed);
   await clock.advance(5000);
-  // the PUBREC is lost, and then a CONNACK
-  peer.publish('in/a', 'ON', 2);
+  // the PUBRECs are lost, and then a CONNACK
+  for (const value of ['OFF', 'ON']) peer.publish('in/a', value, 2);
   const { connections } = peer;
   peer.cuts = () => peer.connections <= connections + 1;
-  peer.resends = false;
+  Object.assign(peer, fault);
   await site.until(() => peer.connections === connections + 2);
   await clock.advance(5000);
-  peer.resends = true;
+  Object.assign(peer, { resends: true, isQueued: () => false });
   peer.cut();
   await site.until(() => peer.outbox.length === 0);
   expect((await site.values('in')).filter((value) => value === 'ON')).toHaveLength(1);
