@@ -118,21 +118,16 @@ async function checkFormat(path: string): Promise<void> {
   const file = join(path, FORMAT_FILE);
   const text = await readIfExists(file);
   if (text === undefined) return writeAtomically(path, file, `robustmq data ${DATA_FORMAT}\n`);
-  const format = parseFormat(text);
+  const [, format] = /^robustmq data ([1-9][0-9]{0,8})\n$/.exec(text) ?? [];
   if (format === undefined)
     throw new StorageError('CORRUPT', `the file contains ${JSON.stringify(text.slice(0, 40))}`, {
       where: file,
       hint: `It should hold the line "robustmq data ${DATA_FORMAT}" for data written by this server; restore it`,
     });
-  if (format <= DATA_FORMAT) return;
+  if (Number(format) <= DATA_FORMAT) return;
   const message = `the data has format ${format}, but this server supports only up to ${DATA_FORMAT}`;
   const hint = 'Start the newer server that wrote it, or use another data directory';
   throw new StorageError('FORMAT_TOO_NEW', message, { where: path, hint });
-}
-
-function parseFormat(text: string): number | undefined {
-  const match = /^robustmq data ([1-9][0-9]{0,8})\n$/.exec(text);
-  return match === null ? undefined : Number(match[1]);
 }
 
 /**
