@@ -120,7 +120,9 @@ describe.concurrent('a consumer is not told that its epoch ends before records t
     const current = await write(client.storage);
     expect(await client.fetch(2, old)).toMatchObject({ errorCode: ERRORS.NONE, highWatermark: 4 });
     expect(await new Client(client.storage).endOf(old, current)).toMatchObject({ endOffset: 2 });
-    expect(await client.endOf(old, current)).toMatchObject({ errorCode: ERRORS.FENCED_LEADER_EPOCH });
+    // librdkafka may retry before a Metadata response has updated the position that it asks about
+    for (let attempt = 0; attempt < 4; attempt++)
+      expect(await client.endOf(old, current)).toMatchObject({ errorCode: ERRORS.FENCED_LEADER_EPOCH });
     // a client that discarded the response repeats its question
     expect(await client.endOf(old, current)).toMatchObject({ errorCode: ERRORS.NONE, endOffset: 2 });
   });
