@@ -23,11 +23,9 @@ export class BridgeCounters {
     this.#logger = logger;
     this.#limit = new LogLimit(clock);
     const counter = (name: string, help: string, labels = {}) => metrics.counter(name, help, { bridge, ...labels });
-    const forwarded = (direction: Direction): Counter =>
-      counter('robust_mqtt_bridge_messages_total', 'Messages that a bridge to another MQTT broker passed on', {
-        direction,
-      });
-    this.forwarded = { in: forwarded('in'), out: forwarded('out') };
+    const forwarded = (labels: object): Counter =>
+      counter('robust_mqtt_bridge_messages_total', 'Messages that a bridge to another MQTT broker passed on', labels);
+    this.forwarded = { in: forwarded({ direction: 'in' }), out: forwarded({ direction: 'out' }) };
     this.skipped = counter(
       'robust_mqtt_bridge_skipped_total',
       'Offsets that retention removed before a bridge to another MQTT broker had read them',
@@ -40,12 +38,13 @@ export class BridgeCounters {
       'robust_mqtt_bridge_dead_letters_total',
       'Refused messages that a bridge to another MQTT broker wrote to its dead-letter topic',
     );
-    const help = 'Messages that a bridge to another MQTT broker did not pass on';
-    for (const direction of ['in', 'out'])
-      for (const reason of DROP_REASONS) {
-        const dropped = counter('robust_mqtt_bridge_dropped_total', help, { direction, reason });
-        this.#dropped.set(`${direction} ${reason}`, dropped);
-      }
+    const dropped = (direction: Direction, reason: DropReason): Counter =>
+      counter('robust_mqtt_bridge_dropped_total', 'Messages that a bridge to another MQTT broker did not pass on', {
+        direction,
+        reason,
+      });
+    for (const direction of ['in', 'out'] as const)
+      for (const reason of DROP_REASONS) this.#dropped.set(`${direction} ${reason}`, dropped(direction, reason));
   }
 
   get dropped(): number {
