@@ -71,7 +71,7 @@ export class Relay {
   readonly #retries: HeldRetries;
   /** Packet ids that the relay itself has released in the local session. */
   readonly #released = new Set<number>();
-  /** The incoming QoS 2 exchanges of earlier connections, until they are resent or their release is stored. */
+  /** The incoming QoS 2 exchanges of earlier connections, until their release is stored. */
   readonly #inherited: Set<number>;
   readonly #releaseStored = new Condition();
   #oldest: { readonly message: OutgoingMessage; readonly since: number } | undefined;
@@ -145,14 +145,17 @@ export class Relay {
    * Must precede the SUBSCRIBE. A new session at the other broker, whose CONNACK may have been lost, uses the ids of
    * these exchanges again, and its messages would be taken for duplicates. The PUBREC keeps an old one from resending.
    */
-  async endInherited(ping: () => Promise<void>): Promise<void> {
+  async endInherited(ping: () => Promise<void>, session: { isAsking: boolean }): Promise<void> {
     const open = (): number[] => [...this.#inherited].filter((packetId) => this.#local.session.received.has(packetId));
     const mayResume = (): boolean => this.#connack.sessionPresent && open().length > 0;
     if (mayResume()) await ping();
+    // some brokers close the connection at an unknown PUBREC, so it is sent once
+    session.isAsking = !this.#hasResumed && mayResume() && !session.isAsking;
     if (this.#hasResumed) return;
-    if (mayResume()) {
+    if (session.isAsking) {
       for (const packetId of open()) this.#remote.send({ type: 'pubrec', packetId, reason: REASON.success });
       await ping();
+      session.isAsking = false;
     }
     for (const packetId of open()) this.#release(packetId);
     while (this.#inherited.size > 0) await this.#releaseStored.wait();
@@ -222,7 +225,6 @@ export class Relay {
     const isNew = !dup || (checksums.get(packetId) ?? checksum) !== checksum;
     if (isNew && this.#local.session.received.has(packetId)) this.#release(packetId);
     checksums.set(packetId, checksum);
-    this.#inherited.delete(packetId);
   }
 
   #incoming(packet: Publish): void {
@@ -256,8 +258,7 @@ export class Relay {
   }
 
   #fromLocal(packet: MessagePacket): void {
-    if (packet.type === 'pubcomp') this.#inherited.delete(packet.packetId);
-    if (packet.type === 'pubcomp') this.#releaseStored.notifyAll();
+    if (packet.type === 'pubcomp' && this.#inherited.delete(packet.packetId)) this.#releaseStored.notifyAll();
     if (packet.type === 'publish') {
       const { packetId, qos, retain, topic } = packet;
       if (qos > 0) this.lastPacketId = packetId;

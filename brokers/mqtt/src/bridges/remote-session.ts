@@ -31,8 +31,8 @@ export interface RemoteSessionOptions extends RelayOptions {
   readonly maxPacketBytes: number;
   /** The subscriptions that the session at the other broker was last known to have. */
   readonly subscribed: Filters;
-  /** Outlives connections. False from when the other broker begins a new session until that has its subscriptions. */
-  readonly session: { isSubscribed: boolean };
+  /** Outlives connections. A new session at the other broker is not subscribed until its first SUBACK. */
+  readonly session: { isSubscribed: boolean; isAsking: boolean };
   /** The last connection's {@link RemoteSession.syncedAt}, if it ended only because of a refusal. */
   readonly syncedAt: number | undefined;
   /** Called when messages begin to flow, and when more filters are granted. `refused`: those that are not. */
@@ -126,8 +126,8 @@ export class RemoteSession {
   }
 
   async #resume(relay: Relay, connack: Connack): Promise<void> {
-    const [{ subscribed, rules, version }, { signal }] = [this.#options, this.#closed];
-    await relay.endInherited(() => this.#ping().then(() => signal.throwIfAborted()));
+    const [{ subscribed, rules, version, session }, { signal }] = [this.#options, this.#closed];
+    await relay.endInherited(() => this.#ping().then(() => signal.throwIfAborted()), session);
     signal.throwIfAborted();
     const obsolete = [...subscribed.keys()].filter((filter) => !rules.in.filters.has(filter));
     const subscribe = (): void => this.#subscribe(connack);

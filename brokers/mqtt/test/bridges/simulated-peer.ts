@@ -21,6 +21,7 @@ export class SimulatedPeer {
   resends = true;
   /** As mosquitto after a restart, it queues such a message again, and answers its PUBREC without ending it. */
   isQueued = (_message) => false;
+  closesAtUnknownPubrec = false;
   isUp = true;
   connections = 0;
   readonly #clock;
@@ -104,6 +105,7 @@ export class SimulatedPeer {
     else if (cmd === 'pubrel')
       this.#send({ cmd: 'pubcomp', messageId, reasonCode: this.unreleased.delete(messageId) ? 0 : 0x92 });
     else if (cmd === 'pubrec' && at >= 0) this.#offer(Object.assign(this.outbox[at], { isReceived: true }));
+    else if (cmd === 'pubrec' && this.closesAtUnknownPubrec) this.cut();
     else if (cmd === 'pubrec') this.#send({ cmd: 'pubrel', messageId });
     else if ((cmd === 'puback' || cmd === 'pubcomp') && at >= 0) this.outbox.splice(at, 1);
     else if (cmd === 'publish') this.#receive(packet);

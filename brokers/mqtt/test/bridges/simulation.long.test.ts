@@ -48,7 +48,8 @@ test('QoS 2 messages that passed unanswered are not repeated when their name is 
 test.each([
   ['a link that stays up', 1],
   ['a link that breaks again at once', 2],
-])('an incoming message is not taken for one of a session that was lost with its CONNACK: %s', async (_, breaks) => {
+  ['a broker that closes at an unknown PUBREC', 1, true],
+])('an incoming message is not taken for one of a session lost with its CONNACK: %s', async (_, breaks, closes) => {
   const clock = new VirtualClock();
   peer = new SimulatedPeer(clock);
   const site = await openSite(clock, new SeededRandom(1), 4);
@@ -59,6 +60,7 @@ test.each([
   peer.publish('in/a', 'ON', 2);
   await clock.advance(50);
   peer.forgetSession();
+  peer.closesAtUnknownPubrec = closes;
   const { connections } = peer;
   // the first connection ends before its CONNACK, and the second after it
   peer.cuts = (packets) =>
