@@ -64,7 +64,7 @@ async function findEndOffset(
   const stale = checkLeaderEpoch(requested.currentLeaderEpoch, shard, offsets);
   if (stale !== undefined) return stale;
   if (requested.leaderEpoch < 0 || requested.leaderEpoch > offsets.epoch) return UNDEFINED_EPOCH;
-  if (fetches.takeOvertaken(shard, requested.leaderEpoch))
+  if (fetches.refusesOvertaken(shard, requested.leaderEpoch))
     return failure('FENCED_LEADER_EPOCH', `records were fetched after the end of epoch ${requested.leaderEpoch}`);
   const found = await endOfEpoch(requested.leaderEpoch, shard, offsets);
   // as in Kafka, an epoch removed by retention ends at the log start offset

@@ -27,7 +27,7 @@ export class RecentFetches {
    * Whether the client may have read past the end of `epoch` with a Fetch that Kafka would have fenced. True only a few
    * times, because a client that has discarded those records keeps its position.
    */
-  takeOvertaken(shard: Shard, epoch: number): boolean {
+  refusesOvertaken(shard: Shard, epoch: number): boolean {
     const served = this.#unknownEpochs?.get(shard);
     return served !== undefined && epoch < served.epoch && served.refusals++ < REFUSALS;
   }
