@@ -48,6 +48,18 @@ const AUTHORITIES = pemFile('PEM file with the trusted certificate authorities; 
 const USER: JsonSchema = { type: 'string', minLength: 1, description: 'User name' };
 const PASSWORD: JsonSchema = { type: 'string', secret: true, description: 'Password of the user' };
 
+/** For a connection to another broker. */
+export const CLIENT_TLS_SCHEMA: JsonSchema & { readonly properties: Record<string, JsonSchema> } = {
+  type: 'object',
+  additionalProperties: false,
+  description: 'Connect with TLS; {} is enough for a public certificate. The files are read for each connection',
+  properties: {
+    authorities: AUTHORITIES,
+    certificate: pemFile('PEM file with a client certificate, if the other broker requires one'),
+    key: pemFile('PEM file with its private key, without a passphrase'),
+  },
+};
+
 export const SOURCE_SCHEMA: JsonSchema = {
   type: 'object',
   additionalProperties: false,
@@ -69,16 +81,7 @@ export const SOURCE_SCHEMA: JsonSchema = {
       ),
       default: '*',
     },
-    tls: {
-      type: 'object',
-      additionalProperties: false,
-      description: 'Connect with TLS; {} is enough for a public certificate. The files are read for each connection',
-      properties: {
-        authorities: AUTHORITIES,
-        certificate: pemFile('PEM file with a client certificate, if the source requires one'),
-        key: pemFile('PEM file with its private key, without a passphrase'),
-      },
-    },
+    tls: CLIENT_TLS_SCHEMA,
     sasl: {
       type: 'object',
       additionalProperties: false,

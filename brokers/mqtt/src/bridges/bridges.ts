@@ -181,35 +181,18 @@ export class Bridges {
 
   #configure(settings: BridgeSettings): void {
     const labels = { bridge: settings.name };
-    const gauge = (name: string, help: string, read: () => number) => this.#ctx.metrics.gauge(name, help, read, labels);
     const logger = this.#ctx.logger.child(labels);
     const bridge: Configured = { settings, logger, counters: new BridgeCounters(settings.name, this.#ctx, logger) };
     this.#configured.set(settings.name, bridge);
-    gauge(
-      'robust_mqtt_bridge_connected',
-      '1 if this node runs a bridge to another MQTT broker and it is connected and not stalled',
-      () => Number(bridge.running?.isConnected === true && !bridge.running.isStalled),
-    );
-    gauge(
-      'robust_mqtt_bridge_disconnected',
-      '1 if this node runs a bridge to another MQTT broker and it is not connected',
-      () => Number(bridge.running?.isConnected === false),
-    );
-    gauge(
-      'robust_mqtt_bridge_stalled',
-      '1 if this node runs a bridge to another MQTT broker that has passed nothing on for 30 s in a direction with messages',
-      () => Number(bridge.running?.isStalled === true),
-    );
-    gauge(
-      'robust_mqtt_bridge_held',
-      'Messages that a bridge to another MQTT broker holds and retries because their names are refused',
-      () => bridge.running?.held ?? 0,
-    );
-    gauge(
-      'robust_mqtt_bridge_lag',
-      'Offsets that a bridge to another MQTT broker has yet to read and send, on the node that runs it',
-      () => bridge.running?.lag ?? 0,
-    );
+    // all are 0 on a node that does not run the bridge
+    const gauge = (name: string, help: string, read: (running: RunningBridge) => number | boolean) =>
+      this.#ctx.metrics.gauge(name, help, () => (bridge.running ? Number(read(bridge.running)) : 0), labels);
+    const works = ({ isConnected, isStalled }: RunningBridge): boolean => isConnected && !isStalled;
+    gauge('robust_mqtt_bridge_connected', '1 if a bridge on this node is connected and not stalled', works);
+    gauge('robust_mqtt_bridge_disconnected', '1 if a bridge on this node is not connected', (one) => !one.isConnected);
+    gauge('robust_mqtt_bridge_stalled', '1 if a direction with messages passed none for 30 s', (one) => one.isStalled);
+    gauge('robust_mqtt_bridge_held', 'Messages that a bridge holds because their name is refused', (one) => one.held);
+    gauge('robust_mqtt_bridge_lag', 'Offsets that a bridge on this node has yet to read and send', (one) => one.lag);
   }
 
   async #round(rows: BridgeRows): Promise<void> {

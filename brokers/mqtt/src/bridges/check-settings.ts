@@ -33,15 +33,9 @@ function checkBridge(bridge: BridgeSettings, earlier: readonly BridgeSettings[],
   if (earlier.some((other) => other.name === name))
     refuse(`.name: another bridge is also named ${name}`, 'Give each bridge its own name');
   if (/[@/]/.test(address))
-    refuse(
-      '.address is not host:port',
-      'Write it like broker.example.com:1883. Use tls and remoteUsername for the rest',
-    );
+    refuse('.address is not host:port', 'Write it like example.com:1883. Use tls and remoteUsername for the rest');
   if (remoteClientId && earlier.some((other) => other.address === address && other.remoteClientId === remoteClientId))
-    refuse(
-      '.remoteClientId is also used by another bridge to the same broker',
-      'Give each its own client id, or they disconnect each other',
-    );
+    refuse('.remoteClientId is also used by another bridge to the same broker', 'Give each bridge its own client id');
   if (FORBIDDEN_CHARACTERS.test(`${remoteClientId ?? ''}${remoteUsername ?? ''}`))
     refuse(' has a control character in remoteClientId or remoteUsername', 'Remove it; MQTT does not allow it');
   if (remotePassword !== undefined && remoteUsername === undefined && bridge.protocolVersion === 'mqttv311')
@@ -52,10 +46,7 @@ function checkBridge(bridge: BridgeSettings, earlier: readonly BridgeSettings[],
 
 function checkTopic({ pattern, direction, localPrefix, remotePrefix }: BridgeTopic, refuse: Refuse): void {
   if (/\s(in|out|both)(\s|$)/.test(pattern))
-    refuse(
-      ".pattern looks like a whole line of mosquitto's",
-      'Write { pattern: "sensors/#", direction: both, qos: 1 }',
-    );
+    refuse(".pattern looks like a whole line of mosquitto's", 'Write { pattern: "sensors/#", direction: both }');
   if (pattern === '' && (localPrefix === '' || remotePrefix === ''))
     refuse('.pattern is empty', 'Use a topic filter such as sensors/#, or set both prefixes to rename one topic');
   for (const [setting, prefix] of Object.entries({ localPrefix, remotePrefix })) {
@@ -63,10 +54,7 @@ function checkTopic({ pattern, direction, localPrefix, remotePrefix }: BridgeTop
     const filter = prefix + pattern;
     const problem = FORBIDDEN_CHARACTERS.test(filter) ? 'has a control character' : topicFilterProblem(filter);
     if (problem !== undefined)
-      refuse(
-        `: the filter ${JSON.stringify(filter)} ${problem}`,
-        'Use a topic filter such as sensors/#, and end a prefix with /',
-      );
+      refuse(`: the filter ${JSON.stringify(filter)} ${problem}`, 'Write it like sensors/#, and end a prefix with /');
     if (/^\$(share|queue)\//.test(filter))
       refuse(' is a shared subscription', 'Use a plain filter; only one node of a cluster runs the bridge');
   }

@@ -23,26 +23,14 @@ export class BridgeCounters {
     this.#logger = logger;
     this.#limit = new LogLimit(clock);
     const counter = (name: string, help: string, labels = {}) => metrics.counter(name, help, { bridge, ...labels });
-    const forwarded = (labels: object): Counter =>
-      counter('robust_mqtt_bridge_messages_total', 'Messages that a bridge to another MQTT broker passed on', labels);
-    this.forwarded = { in: forwarded({ direction: 'in' }), out: forwarded({ direction: 'out' }) };
-    this.skipped = counter(
-      'robust_mqtt_bridge_skipped_total',
-      'Offsets that retention removed before a bridge to another MQTT broker had read them',
-    );
-    this.failures = counter(
-      'robust_mqtt_bridge_failures_total',
-      'Times a bridge to another MQTT broker failed to connect or lost its connection',
-    );
-    this.deadLetters = counter(
-      'robust_mqtt_bridge_dead_letters_total',
-      'Refused messages that a bridge to another MQTT broker wrote to its dead-letter topic',
-    );
+    const forwarded = (direction: Direction): Counter =>
+      counter('robust_mqtt_bridge_messages_total', 'Messages that an MQTT bridge passed on', { direction });
+    this.forwarded = { in: forwarded('in'), out: forwarded('out') };
+    this.skipped = counter('robust_mqtt_bridge_skipped_total', 'Offsets that expired before an MQTT bridge read them');
+    this.failures = counter('robust_mqtt_bridge_failures_total', 'Failed or lost connections of an MQTT bridge');
+    this.deadLetters = counter('robust_mqtt_bridge_dead_letters_total', 'Dead letters that an MQTT bridge wrote');
     const dropped = (direction: Direction, reason: DropReason): Counter =>
-      counter('robust_mqtt_bridge_dropped_total', 'Messages that a bridge to another MQTT broker did not pass on', {
-        direction,
-        reason,
-      });
+      counter('robust_mqtt_bridge_dropped_total', 'Messages that an MQTT bridge dropped', { direction, reason });
     for (const direction of ['in', 'out'] as const)
       for (const reason of DROP_REASONS) this.#dropped.set(`${direction} ${reason}`, dropped(direction, reason));
   }
@@ -57,10 +45,7 @@ export class BridgeCounters {
     if (counter !== undefined) counter.value++;
     if (reason !== 'loop' && reason !== 'no_rule' && reason !== 'link_down') this.refused[direction]++;
     const fields = this.#limit.admit(kind, '');
-    if (fields !== undefined)
-      this.#logger.warn(
-        { ...fields, direction, reason, topic: topic.slice(0, 200), why },
-        'a bridge dropped a message',
-      );
+    const about = { direction, reason, topic: topic.slice(0, 200), why };
+    if (fields !== undefined) this.#logger.warn({ ...fields, ...about }, 'a bridge dropped a message');
   }
 }

@@ -26,12 +26,8 @@ interface Options {
 }
 
 /** @throws as a read */
-export async function countDiscarded(
-  { filters, next }: StoredBacklog,
-  configured: Filters,
-  options: Options,
-): Promise<void> {
-  const { ctx, counters, localClientId, mayRead } = options;
+export async function countDiscarded(backlog: StoredBacklog, configured: Filters, options: Options): Promise<void> {
+  const [{ filters, next }, { ctx, counters, localClientId, mayRead }] = [backlog, options];
   const kept = [...configured.keys()];
   const isKept = (name: string): boolean => kept.some((filter) => filterCovers(filter, name));
   // messages of QoS 0 are not kept for a link that is down, so they are no backlog
@@ -68,12 +64,8 @@ export async function countDiscarded(
   }
 }
 
-async function* recordsBetween(
-  shard: Shard,
-  from: number,
-  to: number,
-  { ctx, signal }: Options,
-): AsyncGenerator<StoredRecord> {
+async function* recordsBetween(shard: Shard, from: number, to: number, options: Options): AsyncGenerator<StoredRecord> {
+  const { ctx, signal } = options;
   const pace = new Pace(ctx.clock);
   for (let at = from; at < to && !signal.aborted; ) {
     const read = await readSkippingTrimmed(shard, at, { maxBytes: READ_BYTES, isolation: 'stable' });

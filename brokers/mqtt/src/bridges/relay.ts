@@ -145,18 +145,18 @@ export class Relay {
    * Must precede the SUBSCRIBE. A new session at the other broker, whose CONNACK may have been lost, uses the ids of
    * these exchanges again, and its messages would be taken for duplicates. The PUBREC keeps an old one from resending.
    */
-  async endInherited(ping: () => Promise<void>, session: { isAsking: boolean }): Promise<void> {
+  async endInherited(ping: () => Promise<void>, session: { hasAsked: boolean }): Promise<void> {
     const open = (): number[] => [...this.#inherited].filter((packetId) => this.#local.session.received.has(packetId));
     const mayResume = (): boolean => this.#connack.sessionPresent && open().length > 0;
     if (mayResume()) await ping();
-    // some brokers close the connection at an unknown PUBREC, so it is sent once
-    session.isAsking = !this.#hasResumed && mayResume() && !session.isAsking;
-    if (this.#hasResumed) return;
-    if (session.isAsking) {
+    const hasResumed = this.#hasResumed;
+    if (!hasResumed && mayResume() && !session.hasAsked) {
+      session.hasAsked = true; // it stays set if the other broker closes the connection at an unknown PUBREC
       for (const packetId of open()) this.#remote.send({ type: 'pubrec', packetId, reason: REASON.success });
       await ping();
-      session.isAsking = false;
     }
+    session.hasAsked = false;
+    if (hasResumed) return;
     for (const packetId of open()) this.#release(packetId);
     while (this.#inherited.size > 0) await this.#releaseStored.wait();
   }

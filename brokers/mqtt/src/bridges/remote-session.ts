@@ -32,7 +32,7 @@ export interface RemoteSessionOptions extends RelayOptions {
   /** The subscriptions that the session at the other broker was last known to have. */
   readonly subscribed: Filters;
   /** Outlives connections. A new session at the other broker is not subscribed until its first SUBACK. */
-  readonly session: { isSubscribed: boolean; isAsking: boolean };
+  readonly session: { isSubscribed: boolean; hasAsked: boolean };
   /** The last connection's {@link RemoteSession.syncedAt}, if it ended only because of a refusal. */
   readonly syncedAt: number | undefined;
   /** Called when messages begin to flow, and when more filters are granted. `refused`: those that are not. */
@@ -101,11 +101,8 @@ export class RemoteSession {
       awaited.onReply(packet);
     } else if (packet.type === 'disconnect') {
       const advice = packet.reason === REASON.sessionTakenOver ? '. Another client uses its remoteClientId' : '';
-      this.close(
-        `the other broker disconnected the bridge: ${reasonText(packet.reason)}${advice}`,
-        true,
-        packet.reason,
-      );
+      const why = `the other broker disconnected the bridge: ${reasonText(packet.reason)}${advice}`;
+      this.close(why, true, packet.reason);
     } else if (packet.type === 'pingresp' || 'packetId' in packet) this.#relay?.fromRemote(packet);
     if (packet.type === 'pingresp') this.#pinged.notifyAll();
   }

@@ -66,7 +66,7 @@ export class RunningBridge {
   /** Whether the local session has its subscriptions, so that its positions can be measured. */
   #isOpen = false;
   #remote: RemoteSession | undefined;
-  readonly #session = { isSubscribed: true, isAsking: false };
+  readonly #session = { isSubscribed: true, hasAsked: false };
   #hasRefusedFilters = false;
 
   constructor(options: RunningBridgeOptions) {

@@ -1,5 +1,6 @@
 import type { QoS } from '@robustmq/broker-common';
 import type { JsonSchema } from '@robustmq/core';
+import { CLIENT_TLS_SCHEMA } from '@robustmq/core/internal';
 
 /** One of `brokers.mqtt.bridges`. The names follow mosquitto's. */
 export interface BridgeSettings {
@@ -41,6 +42,7 @@ export interface BridgeTls {
 /** The most messages that a bridge has in flight to the other broker. */
 export const MAX_WINDOW = 256;
 
+const PREFIX: JsonSchema = { type: 'string', maxLength: 1024, default: '' };
 const TOPIC: JsonSchema = {
   type: 'object',
   additionalProperties: false,
@@ -54,34 +56,15 @@ const TOPIC: JsonSchema = {
       description: 'out: to the other broker; in: from it.',
     },
     qos: { type: 'integer', minimum: 0, maximum: 2, default: 1, description: 'The highest QoS used on the link.' },
-    localPrefix: { type: 'string', maxLength: 1024, default: '', description: 'Precedes the pattern on this broker.' },
-    remotePrefix: {
-      type: 'string',
-      maxLength: 1024,
-      default: '',
-      description: 'Precedes the pattern on the other broker.',
-    },
+    localPrefix: { ...PREFIX, description: 'Precedes the pattern on this broker.' },
+    remotePrefix: { ...PREFIX, description: 'Precedes the pattern on the other broker.' },
   },
 };
 
-const TLS: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  description: 'Connect over TLS; {} trusts the well-known authorities. The files are read for each connection.',
-  properties: {
-    authorities: {
-      type: 'string',
-      format: 'pem-file',
-      description: "PEM file of the authorities that may sign the other broker's certificate.",
-    },
-    certificate: { type: 'string', format: 'pem-file', description: 'PEM file with the client certificate.' },
-    key: { type: 'string', format: 'pem-file', description: 'PEM file with its private key, without a passphrase.' },
-    serverName: {
-      type: 'string',
-      minLength: 1,
-      description: "The name in the other broker's certificate, if it is not the host in `address`.",
-    },
-  },
+const SERVER_NAME: JsonSchema = {
+  type: 'string',
+  minLength: 1,
+  description: "The name in the other broker's certificate, if it is not the host in `address`.",
 };
 
 export const bridgesSchema: JsonSchema = {
@@ -130,7 +113,7 @@ export const bridgesSchema: JsonSchema = {
       },
       remoteUsername: { type: 'string', maxLength: 1024, description: 'The user name at the other broker.' },
       remotePassword: { type: 'string', maxLength: 16_000, secret: true, description: 'The password of that user.' },
-      tls: TLS,
+      tls: { ...CLIENT_TLS_SCHEMA, properties: { ...CLIENT_TLS_SCHEMA.properties, serverName: SERVER_NAME } },
       cleanSession: {
         type: 'boolean',
         default: false,

@@ -101,6 +101,14 @@ describe.each([1, 2])('with QoS %i', (qos) => {
     await site.arrives('a', 100);
   });
 
+  test('with maxInflight 1, order is kept if only one message of a burst is refused', async () => {
+    const site = await open({ maxInflight: 1 });
+    let refusals = 0;
+    site.answer = (text) => (text === 'a50' && refusals++ === 0 ? DENIED : 0);
+    await site.publish('a', texts('a', 100), qos);
+    await site.arrives('a', 100);
+  });
+
   test('order is kept if the permission is revoked with a full window, and again while held messages are sent', async () => {
     const site = await open();
     site.answer = () => (site.got('a').length < 50 ? 0 : DENIED);

@@ -146,8 +146,7 @@ test('after the first message that is too large, the further ones are given up w
     bytesOf: (id) => (isLarge(id) ? 5000 : 10),
   });
   expect(result).toMatchObject({
-    // nothing passes after the last one, so it may be the link that fails
-    dead: ids(99).filter(isLarge),
+    dead: ids(100).filter(isLarge),
     delivered: ids(100).filter((id) => !isLarge(id)),
     held: [],
   });
@@ -226,15 +225,17 @@ test('a name that begins to end connections is held, even if its messages are th
 });
 
 test.each([1, 0])('a name waits only briefly for smaller suspects, after %i of its messages have passed', (before) => {
-  const passes = [0];
+  const [passes, closings] = [[0], []];
   const isBad = (id) => id > before && id <= 10 + before;
   play([...Array(before).fill('b'), ...ids(10).map(String), ...Array(300).fill('b')], {
-    answer: (id, _, now) => (isBad(id) ? 'close' : passes.push(now) && 0),
+    answer: (id, _, now) => (isBad(id) ? closings.push(now) && 'close' : passes.push(now) && 0),
     bytesOf: (id) => (isBad(id) ? 300 : 400),
     isOffered: (id, { connections }) => id <= 11 + connections,
     closeMs: 10,
   });
-  expect(Math.max(...passes.slice(1, 100).map((at, last) => at - passes[last]))).toBeLessThan(20_000);
+  // after the last closing, the connection lasts and offers nothing
+  const gaps = passes.slice(1).flatMap((at, last) => (passes[last] < closings.at(-1) ? at - passes[last] : []));
+  expect(Math.max(...gaps)).toBeLessThan(20_000);
 });
 
 test.each([

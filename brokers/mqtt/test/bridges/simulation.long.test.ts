@@ -2,31 +2,17 @@
  * A real broker with a bridge, on a virtual clock, against a link and another broker that fail at random.
  * `ROBUST_BRIDGE_SEEDS=10000` runs more seeds, and `ROBUSTMQ_SEED` sets the first.
  */
-import { syncBuiltinESMExports } from 'node:module';
-import net from 'node:net';
-import { recordsAt, TopicMapping, TopicRouter, toRecord } from '@robustmq/broker-common';
-import { encodeBatch } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { expect, test } from 'vitest';
 import { cases, seed as firstSeed } from '../../../../test/support/seeds.ts';
-import { closeWorlds, World } from '../../../common/test/state/world.ts';
-import { startOn } from '../start-broker.ts';
-import { bridgeTo } from './helpers.ts';
+import { closeWorlds } from '../../../common/test/state/world.ts';
 import { SimulatedPeer } from './simulated-peer.ts';
+import { openSite } from './simulated-site.ts';
 
 const SEEDS = Number(process.env.ROBUST_BRIDGE_SEEDS ?? cases(200));
 const SEEDS_PER_TEST = 25;
 const NAMES = ['out/a', 'out/b', 'out/c'];
 let peer: SimulatedPeer;
-
-beforeAll(() => {
-  vi.spyOn(net, 'connect').mockImplementation(() => peer.accept());
-  syncBuiltinESMExports();
-});
-afterAll(() => {
-  vi.restoreAllMocks();
-  syncBuiltinESMExports();
-});
 
 const firsts = Array.from({ length: Math.ceil(SEEDS / SEEDS_PER_TEST) }, (_, at) => firstSeed + at * SEEDS_PER_TEST);
 test.each(firsts)(
@@ -52,7 +38,7 @@ test.each([
 ])('an incoming message is not taken for one of a session lost with its CONNACK: %s', async (_, breaks, closes) => {
   const clock = new VirtualClock();
   peer = new SimulatedPeer(clock);
-  const site = await openSite(clock, new SeededRandom(1), 4);
+  const site = await openSite(peer, clock, new SeededRandom(1), 4);
   await site.until(() => peer.isSubscribed);
   await clock.advance(5000);
   // the exchange stays open, because the link breaks after the PUBREC
@@ -83,7 +69,7 @@ test.each([
 ])('an incoming message is not repeated if the other broker resends %s of them late', async (_, fault) => {
   const clock = new VirtualClock();
   peer = new SimulatedPeer(clock);
-  const site = await openSite(clock, new SeededRandom(1), 4);
+  const site = await openSite(peer, clock, new SeededRandom(1), 4);
   await site.until(() => peer.isSubscribed);
   await clock.advance(5000);
   // the PUBRECs are lost, and then a CONNACK
@@ -125,7 +111,7 @@ async function simulate(seed) {
   };
   const clock = new VirtualClock();
   peer = new SimulatedPeer(clock);
-  const site = await openSite(clock, new SeededRandom(-seed), version);
+  const site = await openSite(peer, clock, new SeededRandom(-seed), version);
   const sent = { out: [], in: [] };
   const poison = new Set();
   const seen = { crash: false, forgotten: new Set() };
@@ -210,78 +196,4 @@ async function simulate(seed) {
     const mayTest = messages[0].name === 'out/a' && plan.refusal in answers;
     expect.soft(overtakers.slice(mayTest ? 1 : 0), `${about} ${got}`).toEqual([]);
   }
-}
-
-async function openSite(clock, random, version) {
-  // the jitter of reconnects would make fractions of a millisecond
-  clock.wall = () => Math.floor(VirtualClock.prototype.wall.call(clock));
-  const [world, meta] = [new World(), new MemoryMeta()];
-  const topics = ['out', 'in'].map((direction) => ({
-    ...bridgeTo('', direction, [`${direction}/#`]).topics[0],
-    qos: 2,
-  }));
-  const protocolVersion = version === 5 ? 'mqttv50' : 'mqttv311';
-  const bridges = [{ ...bridgeTo('127.0.0.1:1', 'out'), topics, protocolVersion, maxRestartDelayMs: 1000 }];
-  const mappings = [
-    { match: 'in/#', topic: 'in' },
-    { match: 'out/#', topic: 'out', shards: 2 },
-  ];
-  let [host, storage, broker] = [];
-  const run = async (promise) => {
-    let isDone = false;
-    void promise.finally(() => (isDone = true)).catch(() => {});
-    for (let turn = 0; !isDone; turn++) await clock.advance(turn < 10 ? 0 : turn < 100 ? 1 : 100);
-    return promise;
-  };
-  const start = async () => {
-    host = await run(world.host({ nodeId: 1, clock, random, storageClock: clock }));
-    storage = host.node.storage;
-    ({ broker } = await run(startOn(storage, { bridges, mappings }, { meta, clock, random, outsideTest: true })));
-  };
-  const close = async () => {
-    await run(broker.close().catch(() => {}));
-    await run(host.close());
-  };
-  await start();
-  return {
-    close,
-    info: () => broker.clients.bridges()[0] ?? {},
-    async restart(isCrash) {
-      if (isCrash) {
-        host.steps.crashed = true;
-        peer.cut();
-      }
-      await close();
-      await start();
-    },
-    async publish({ name, payload, qos }) {
-      const router = new TopicRouter(storage, new TopicMapping(mappings, 'mqtt'));
-      const route = await run(Promise.resolve(router.route(name)));
-      const message = {
-        topic: name,
-        payload: Buffer.from(payload),
-        qos,
-        retain: false,
-        properties: {},
-        timestamp: clock.wall(),
-      };
-      const record = toRecord(message, route.destination);
-      await run(router.shard(route, record).append([encodeBatch([record])]));
-    },
-    async values(name) {
-      if (storage.topic(name) === undefined) return [];
-      const shard = storage.shard(storage.topic(name), 0);
-      const offsets = Array.from({ length: (await run(shard.offsets())).lastStable }, (_, at) => at);
-      const found = await run(Array.fromAsync(recordsAt(shard, offsets, { clock, gone() {} })));
-      return found.flat().map(({ value }) => `${Buffer.from(value)}`);
-    },
-    /** Gives up after ten minutes. */
-    async until(isMet) {
-      for (let second = 0; second < 600; second++) {
-        await clock.advance(second === 0 ? 100 : 1000);
-        if (await isMet(second)) return true;
-      }
-      return false;
-    },
-  };
 }

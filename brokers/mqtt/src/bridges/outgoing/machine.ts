@@ -10,7 +10,7 @@ import { REASON } from '../../codec/reason-codes.ts';
 import { FAILURE } from '../../session/session.ts';
 import { EMPTY_PUBLISH } from '../client-codec.ts';
 import { MAX_WINDOW } from '../settings.ts';
-import { isSuspect, type OutgoingMessage, type Refusal } from './message.ts';
+import { isSuspect, type OutgoingMessage, type Refusal, type State } from './message.ts';
 import { type Ending, Refusals } from './refusals.ts';
 
 /** The first delay before a message is tried again. */
@@ -144,6 +144,9 @@ export class Outgoing {
         this.#leaveLine(message, 'holding');
         message.refusal = undefined;
         port.hold(message);
+      } else if (this.#proof === undefined && this.refusals.skips(message, now)) {
+        this.#leaveLine(message, 'dead-lettering');
+        port.deadLetter(message, 'closed');
       } else if (this.#maySend(message, port)) this.#send(message, port, now);
       else break;
     }
@@ -259,16 +262,14 @@ export class Outgoing {
     // held messages are older than the others with their name, although they join the line later
     const keyOf = ({ isHeld, packet }: OutgoingMessage): string => `${isHeld} ${packet.topic}`;
     let blocked: Set<string> | undefined;
-    // if nothing small passes to prove a suspect, the newest name may try in spite of its size
-    let [maxBytes, exempt] = [Infinity, ''];
+    let suspect: OutgoingMessage | undefined;
     for (const message of this.#line) {
       const { state, packet } = message;
       if (this.refusals.mayOvertake(message, now)) return message;
       if (packet.qos > 0 && blocked?.has(keyOf(message))) continue;
-      const isTooLarge = packet.payload.length > maxBytes && packet.qos > 0 && !isSuspect(message);
-      if (message.finding && message.proofs === 0) exempt = this.#line.at(-1)?.packet.topic ?? '';
-      if (blocksName(message) && !message.finding) maxBytes = Math.min(maxBytes, this.refusals.safeBytes(packet, now));
-      if ((isTooLarge && packet.topic !== exempt) || blocksName(message) || this.#waitsForHeld(message, port))
+      const waits = suspect !== undefined && packet.qos > 0 && this.refusals.waitsFor(suspect, message, now);
+      if (blocksName(message) && !message.finding) suspect ??= message;
+      if (waits || blocksName(message) || this.#waitsForHeld(message, port))
         blocked = (blocked ?? new Set()).add(keyOf(message));
       else if (state === 'retrying') continue;
       else if (!port.hasRefusals || !this.#lacksPermit(packet, now)) return message;
@@ -340,7 +341,7 @@ export class Outgoing {
     this.#line.splice(this.#line.findLastIndex(({ position }) => position < message.position) + 1, 0, message);
   }
 
-  #leaveLine(message: OutgoingMessage, state: 'sent' | 'holding'): void {
+  #leaveLine(message: OutgoingMessage, state: State): void {
     this.#line.splice(this.#line.indexOf(message), 1);
     message.state = state;
   }

@@ -1,32 +1,33 @@
-import { lruSet } from '@robustmq/broker-common/internal';
 import type { Publish } from '../../codec/packet/publish.ts';
 import { REASON } from '../../codec/reason-codes.ts';
 import { FAILURE } from '../../session/session.ts';
 import { MAX_WINDOW } from '../settings.ts';
+import { Culprits, RULE_COUNT, SMALL_BYTES } from './culprits.ts';
 import { isSuspect, type NameAnswer, type OutgoingMessage, type Refusal, type Verdict } from './message.ts';
 
 /**
  * The strikes after which a message, and not the link, is taken to end connections. It is `known` if others pass while
- * it fails, and one with its name or size was blamed. A link is `doubtful` if a message passed at its third attempt.
+ * it fails, and another was just blamed. A link is `doubtful` if a message passed at its third attempt.
  */
 const STRIKES = { usual: 16, known: 5, doubtful: 128 };
 /** The delay before the next attempt at a suspect. On a doubtful link time may help, as it does under a rate limit. */
 const QUICK_MS = { usual: 50, doubtful: 400 };
-/** With more suspects than this, the other broker probably fails on everything, and needs no quick reconnects. */
-const MAX_QUICK_SUSPECTS = 4;
+/** After this many strikes while nothing passes, the other broker may fail on everything: reconnects slow down. */
+const MAX_QUICK_STRIKES = 128;
+/** How long suspects may fill the window while nothing passes. Then their names are held. */
+const JAM_MS = 10_000;
 /** A message of QoS 0, or one that was not authorized, may be the cause if the connection ends within this time. */
 const BLAME_MS = 2000;
 /** A link that lasts this long has not broken at a message: the other broker has left that unanswered. */
 const MAX_EXPOSURE_MS = 60_000;
 /** A message may test an earlier one only this soon after its strike. Later, the other broker may have recovered. */
 const TEST_WITHIN_MS = 30_000;
-const SMALL_BYTES = 255; // no broker's size limit is this low
 const DOUBT_MS = 600_000;
 /** The strikes that it takes to blame a message, once another has shown that the other broker works. */
 const PROOFS = 3;
 /** This many waiting messages threaten to fill the window. */
 const CROWD = MAX_WINDOW / 2;
-/** How long a crowd of one name may hold back the others, a size stays blamed, and QoS 0 is raised to QoS 1. */
+/** How long a crowd of one name may hold back the others, a blame shortens the next, and QoS 0 is raised to QoS 1. */
 const NAME_TIMEOUT_MS = 60_000;
 const ABOUT_PAYLOAD: readonly Refusal[] = [REASON.payloadFormatInvalid, REASON.packetTooLarge];
 const ABOUT_NAME: readonly Refusal[] = [REASON.topicNameInvalid, REASON.retainNotSupported, REASON.qosNotSupported];
@@ -50,12 +51,11 @@ type Window = Record<'sent' | 'line' | 'all', readonly OutgoingMessage[]> & { re
 export class Refusals {
   sentQos0At: number = -Infinity;
   readonly #limitMs: number | undefined;
-  /** The number of blamed messages of each name, since the other broker last accepted one of it. */
-  readonly #names = new Map<string, number>();
-  /** The largest payload that was accepted, the largest since the latest first strike, and the smallest blamed one. */
-  readonly #bytes = { accepted: SMALL_BYTES, lately: SMALL_BYTES, blamed: Infinity };
+  readonly #culprits = new Culprits();
+  /** The strikes since a message last passed or the link failed by itself, and the time of the first. */
+  readonly #streak = { strikes: 0, since: 0 };
   #doubtsLinkUntil = -Infinity;
-  #struckAt = -Infinity;
+  #blamedAt = -Infinity;
   #accepted = 0;
   /** This message may overtake one that ends connections, to test whether the other broker accepts any. */
   #test: { readonly message: OutgoingMessage; readonly until: number } | undefined;
@@ -70,14 +70,13 @@ export class Refusals {
   }
 
   answered(message: OutgoingMessage, reason: number, all: Iterable<OutgoingMessage>, now: number): void {
-    const [{ topic, payload }, isDenied] = [message.packet, reason === REASON.notAuthorized];
+    const isDenied = reason === REASON.notAuthorized;
     this.#denial = isDenied ? { at: now, isRetry: message.isHeld || message.mustBeResent === true } : undefined;
     if (message.strikes > 0) this.#acquit(all, now);
     if (reason >= FAILURE) return;
     this.#accepted++;
-    for (const key of ['accepted', 'lately'] as const) this.#bytes[key] = Math.max(this.#bytes[key], payload.length);
-    if (payload.length >= this.#bytes.blamed) this.#bytes.blamed = Infinity;
-    if (this.#names.size > 0) this.#names.delete(topic);
+    this.#streak.strikes = 0;
+    this.#culprits.passed(message.packet);
   }
 
   /** Records the refusal and its verdict in the message. `all` are the messages in the window. */
@@ -102,17 +101,23 @@ export class Refusals {
     if (cause === 'local' || message === undefined || !isAlone) return { isDenial };
     const { packet: suspect, finding: before } = message;
     const verdict = this.refused(message, isDenial ? REASON.notAuthorized : 'closed', all, now);
-    if (verdict === 'hold' || (verdict === 'dead-letter' && message.isHeld && !this.#isTooLarge(suspect)))
+    if (verdict === 'hold' || (verdict === 'dead-letter' && message.isHeld && !this.#culprits.isTooLarge(suspect)))
       return { hasProgressed: true, isDenial: true, suspect };
     if (verdict === 'dead-letter') return { hasProgressed: true, delayMs: QUICK_MS.usual, suspect };
     if (message === test) return { suspect };
     if (message.finding === 'closing' && message.proofs === 0) this.#chooseTest(suspect.topic, line, now);
     const hasProgressed = before === undefined || this.isBeingProven(message);
-    const isLikely = isSuspect(message) || this.#isTooLarge(suspect);
-    const undecided = all.filter((one) => isSuspect(one) && !one.finding).length;
-    const isQuick = hasProgressed && isLikely && undecided <= MAX_QUICK_SUSPECTS;
+    const isLikely = isSuspect(message) || this.#streak.strikes > 1 || now < this.#blamedAt + NAME_TIMEOUT_MS;
+    const isQuick = hasProgressed && isLikely && this.#streak.strikes <= MAX_QUICK_STRIKES;
     const quickMs = QUICK_MS[now < this.#doubtsLinkUntil ? 'doubtful' : 'usual'];
     return { hasProgressed, delayMs: isQuick || this.#test !== undefined ? quickMs : undefined, suspect };
+  }
+
+  /** Gives the message up if it exceeds a size limit that the other broker has just shown. */
+  skips(message: OutgoingMessage, now: number): boolean {
+    if (this.#limitMs !== undefined || !this.#culprits.skips(message.packet, now)) return false;
+    message.refusal = { answer: 'closed', verdict: 'dead-letter', since: now, accepted: this.#accepted };
+    return true;
   }
 
   mayOvertake(message: OutgoingMessage, now: number): boolean {
@@ -121,20 +126,21 @@ export class Refusals {
 
   /** A message that may end the connection is sent alone, so that the end can be attributed. */
   goesAlone(message: OutgoingMessage): boolean {
-    return message.strikes > 0 || message === this.#test?.message || this.#isTooLarge(message.packet);
+    return message.strikes > 0 || message === this.#test?.message || this.#culprits.isTooLarge(message.packet);
   }
 
-  /** Larger messages may share the suspect's fault. They wait for its finding, so that they end no connections. */
-  safeBytes({ payload: { length } }: Publish, now: number): number {
-    const { accepted } = this.#bytes;
-    return length <= accepted || now < this.#doubtsLinkUntil ? Infinity : Math.max(accepted, length / 4);
+  /** A large message may share the suspect's fault. It waits for the finding, unless nothing passes instead. */
+  waitsFor({ packet: { payload } }: OutgoingMessage, message: OutgoingMessage, now: number): boolean {
+    if (this.#streak.strikes >= STRIKES.usual || now < this.#doubtsLinkUntil || isSuspect(message)) return false;
+    const { ever } = this.#culprits.accepted;
+    return payload.length > ever && message.packet.payload.length > Math.max(ever, payload.length / 4);
   }
 
   aboutName({ state, refusal, packet }: OutgoingMessage): NameAnswer {
     const isClosing = refusal?.answer === 'closed';
     // the other broker may end connections at every name
     if (state === 'holding') return isClosing ? 'unknown' : refusal?.answer;
-    return isClosing && !this.#isTooLarge(packet) ? 'closed' : 'accepted';
+    return isClosing && !this.#culprits.isTooLarge(packet) ? 'closed' : 'accepted';
   }
 
   isBeingProven(message: OutgoingMessage): boolean {
@@ -148,26 +154,24 @@ export class Refusals {
 
   /** Whether a message of QoS 0 with this name is to be sent with QoS 1. */
   needsAck(name: () => string, now: number): boolean {
-    return now < this.#raisesQos0Until || (this.#names.size > 0 && this.#names.has(name()));
-  }
-
-  #isTooLarge({ payload }: Publish): boolean {
-    return payload.length >= this.#bytes.blamed;
+    return now < this.#raisesQos0Until || this.#culprits.hasName(name);
   }
 
   /** The next message in order, unless that ends connections too, or is as large as one that has failed. */
   #chooseTest(name: string, line: readonly OutgoingMessage[], now: number): void {
     const later = line.filter(({ packet }) => packet.topic === name && packet.qos > 0);
     const failed = later.flatMap(({ strikes, packet }) => (strikes > 0 ? packet.payload.length : []));
-    const limit = Math.min(this.#bytes.blamed, ...failed.filter((bytes) => bytes > SMALL_BYTES));
-    const rank = (one: OutgoingMessage): number => (one.finding ? one.strikes : +(one.packet.payload.length >= limit));
+    const limit = Math.min(...failed.filter((bytes) => bytes > SMALL_BYTES));
+    const rank = ({ finding, strikes, packet }: OutgoingMessage): number =>
+      finding ? strikes : +(packet.payload.length >= limit || this.#culprits.isTooLarge(packet));
     const [message] = later.sort((a, b) => rank(a) - rank(b));
     this.#test = message && { message, until: now + TEST_WITHIN_MS };
   }
 
   /** The link has failed by itself, or the other broker has recovered, so the strikes so far prove nothing. */
   #acquit(all: Iterable<OutgoingMessage>, now: number): void {
-    this.#bytes.blamed = Infinity;
+    this.#culprits.forgetSizes();
+    [this.#streak.strikes, this.#blamedAt] = [0, -Infinity];
     for (const message of all) {
       if (message.refusal?.answer !== 'closed' || message.refusal.verdict !== 'retry') continue;
       if (message.strikes > 1 && message.state === 'sent') this.#doubtsLinkUntil = now + DOUBT_MS;
@@ -182,22 +186,18 @@ export class Refusals {
   }
 
   #strike(message: OutgoingMessage, all: readonly OutgoingMessage[], now: number): void {
-    const { topic, payload } = message.packet;
-    if (now - this.#struckAt > NAME_TIMEOUT_MS) this.#bytes.blamed = Infinity;
-    if (message.strikes === 0) this.#bytes.lately = SMALL_BYTES;
-    this.#struckAt = now;
+    if (message.strikes === 0) this.#culprits.accepted.lately = SMALL_BYTES;
+    if (this.#streak.strikes++ === 0) this.#streak.since = now;
     message.exposureMs = now - message.at > MAX_EXPOSURE_MS ? 0 : now - message.at;
-    // a size that has passed is blamed only if a small message of the name waits, which shows whether that was right
-    const hasSmall = all.some(({ packet }) => packet.topic === topic && packet.payload.length <= this.#bytes.lately);
-    const isLarge = payload.length > this.#bytes[hasSmall ? 'lately' : 'accepted'];
     if (this.#isOvertaken(message) || (message.finding && message.proofs > 0)) message.proofs++;
-    const isKnown = message.proofs > 0 && (this.#isTooLarge(message.packet) || (!isLarge && this.#names.has(topic)));
+    const isExpected = now < this.#blamedAt + NAME_TIMEOUT_MS || this.#culprits.of(message.packet) !== undefined;
+    const isKnown = message.proofs > 0 && isExpected;
     const needed = STRIKES[now < this.#doubtsLinkUntil ? 'doubtful' : isKnown ? 'known' : 'usual'];
     if (++message.strikes < needed || message.finding === 'blamed') return;
     message.finding = isKnown || message.proofs >= PROOFS ? 'blamed' : 'closing';
     if (message.finding !== 'blamed') return;
-    if (isLarge) this.#bytes.blamed = Math.min(this.#bytes.blamed, payload.length);
-    else lruSet(this.#names, topic, (this.#names.get(topic) ?? 0) + 1);
+    this.#blamedAt = now;
+    this.#culprits.blame(message.packet, all, now);
   }
 
   #decide(message: OutgoingMessage, answer: Refusal, all: readonly OutgoingMessage[], now: number): Verdict {
@@ -206,15 +206,18 @@ export class Refusals {
     const forMs = now - (message.refusal?.since ?? now);
     if (ABOUT_PAYLOAD.includes(answer)) return 'dead-letter';
     if (answer === REASON.notAuthorized) return 'hold';
+    // holding its name frees the window, so that another name can show whether the other broker works
+    const isJammed = this.#streak.strikes >= STRIKES.usual && now - this.#streak.since >= JAM_MS && all.length >= CROWD;
+    if (answer === 'closed' && isJammed && isSuspect(message) && !isHeld && finding !== 'blamed') return 'hold';
     if (answer === 'closed' && finding === undefined) return 'retry';
     if (this.#limitMs !== undefined && forMs >= this.#limitMs) return 'dead-letter';
     const [isLate, isOvertaken] = [forMs >= NAME_TIMEOUT_MS, this.#isOvertaken(message)];
     if (answer === 'closed') {
       const ofName = all.filter((other) => other.packet.topic === topic);
-      const large = ofName.filter((other) => this.#isTooLarge(other.packet));
-      // holding its name frees the window, and spaces the attempts, each of which interrupts all names
-      const isInTheWay = finding === 'closing' ? all.length >= CROWD && isLate : large.length >= CROWD;
-      if (!isHeld && (isInTheWay || (this.#names.get(topic) ?? 0) > 2)) return 'hold';
+      const { bytes, count = 0 } = this.#culprits.of(packet) ?? {};
+      // holding its name spaces the attempts, each of which interrupts all names
+      if (!isHeld && (bytes === 0 ? count >= RULE_COUNT : this.#limitMs !== undefined && ofName.length >= CROWD))
+        return 'hold';
       if (finding === 'blamed') return this.#limitMs === undefined ? 'dead-letter' : 'retry';
       // the next attempt brings the later held messages, one of which can show whether the other broker accepts any
       return isHeld && isLate && message.proofs === 0 && ofName.every((other) => other.finding) ? 'hold' : 'retry';

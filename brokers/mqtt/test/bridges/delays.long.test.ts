@@ -1,0 +1,96 @@
+/** How long valid messages wait while others end the connection, as they do with MQTT 3.1.1. */
+import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { afterEach, expect, test } from 'vitest';
+import { closeWorlds } from '../../../common/test/state/world.ts';
+import { SimulatedPeer } from './simulated-peer.ts';
+import { openSite } from './simulated-site.ts';
+
+afterEach(closeWorlds);
+
+const LIMIT = 2000;
+const TICK_MS = 100;
+
+/**
+ * A stream has `count` messages of `bytes` over `names`, `perTick` at a time, every `ticks` from `first` on.
+ * The peer closes the connection at a message above its limit, and at the names that begin with `no`.
+ */
+async function run(streams, { seconds = 60, qos = 1, isLimited = (_now) => true } = {}) {
+  const clock = new VirtualClock();
+  const peer = new SimulatedPeer(clock);
+  const site = await openSite(peer, clock, new SeededRandom(1), 4);
+  await site.until(() => site.info().state === 'connected');
+  const [sent, began] = [[], clock.monotonic()];
+  const isBad = (name, payload) => name.startsWith('out/no') || payload.length > LIMIT;
+  const messageOf = (payload) => sent[Number.parseInt(payload, 10)];
+  peer.answer = (name, payload) => {
+    if (isBad(name, payload) && isLimited(clock.monotonic() - began)) return 'close';
+    messageOf(payload).passedAt ??= clock.monotonic();
+    return 0;
+  };
+  for (let tick = 0; tick < (seconds * 1000) / TICK_MS; tick++) {
+    for (const [
+      at,
+      { name, bytes, first = 0, ticks = 1, perTick = 1, names = 1, count = Infinity },
+    ] of streams.entries())
+      for (let left = tick >= first && tick % ticks === 0 ? perTick : 0; left > 0; left--) {
+        const number = sent.filter(({ stream }) => stream === at).length;
+        if (number >= count) break;
+        const message = { name: `out/${name}${number % names}`, payload: `${sent.length}`.padEnd(bytes), qos };
+        sent.push({ ...message, stream: at, at: clock.monotonic() });
+        await site.publish(message);
+      }
+    await clock.advance(TICK_MS);
+  }
+  const [end, dead, { held }] = [clock.monotonic(), await site.values('.bridge-dead.hub'), site.info()];
+  await site.close();
+  const valid = sent.filter(({ name, payload }) => !isBad(name, payload));
+  const delayOf = ({ at, passedAt = end }) => passedAt - at;
+  return {
+    held,
+    dead: dead.map((payload) => ({ ...messageOf(payload), at: messageOf(payload).at - began })),
+    wronglyDead: dead.map(messageOf).filter((one) => valid.includes(one)),
+    longestMs: Math.max(...valid.map(delayOf)),
+    lastMs: Math.max(...valid.filter(({ at }) => at > end - 10_000).map(delayOf)),
+  };
+}
+
+const HEALTHY = { name: 'b', bytes: 20, ticks: 10 };
+const SMALL = { name: 'a', bytes: 20, ticks: 2 };
+
+test.each([
+  ['five a second', [{ name: 'a', bytes: 5000, ticks: 2 }, SMALL, HEALTHY], 2],
+  ['fifty a second', [{ name: 'a', bytes: 5000, perTick: 5 }, SMALL, HEALTHY], 1],
+  ['five a second, and no other name', [{ name: 'a', bytes: 5000, ticks: 2 }, SMALL], 1],
+  ['a name that has no others', [{ name: 'c', bytes: 5000 }, HEALTHY], 1],
+  ['twenty names', [{ name: 'a', bytes: 5000, names: 20 }, { ...SMALL, names: 20 }, HEALTHY], 1],
+])('small messages keep up with oversized ones: %s', async (_, streams, qos) => {
+  const result = await run(streams, { qos, seconds: 90 });
+  expect(result.wronglyDead).toEqual([]);
+  expect(result.lastMs).toBeLessThan(5000);
+  expect(result.longestMs).toBeLessThan(30_000);
+});
+
+test.each([
+  ['oversized', { name: 'a', bytes: 5000, names: 20 }],
+  ['oversized, of 60 names', { name: 'a', bytes: 5000, names: 60 }],
+  ['forbidden', { name: 'no', bytes: 20, names: 20 }],
+])('a window full of messages that are %s does not stop another name', async (_, stream) => {
+  const result = await run([{ ...stream, perTick: 350, count: 350 }, HEALTHY], { seconds: 90 });
+  expect(result.wronglyDead).toEqual([]);
+  expect(result.lastMs).toBeLessThan(5000);
+  expect(result.longestMs).toBeLessThan(45_000);
+});
+
+test('large messages pass again within 10 s after the limit is raised', async () => {
+  const { dead } = await run([{ name: 'a', bytes: 5000 }, SMALL], { isLimited: (now) => now < 30_000 });
+  expect(dead.length).toBeGreaterThan(250);
+  expect(dead.filter(({ at }) => at > 40_000)).toEqual([]);
+});
+
+test('a forbidden name with large messages is no size limit for another name', async () => {
+  const streams = [{ name: 'no', bytes: 500 }, HEALTHY, { name: 'c', bytes: 1500, ticks: 300, first: 300 }];
+  const { wronglyDead, held } = await run(streams);
+  expect(wronglyDead).toEqual([]);
+  // once a larger message has passed, the name is known to be the cause
+  expect(held).toBeGreaterThan(0);
+});
