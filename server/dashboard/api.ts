@@ -80,6 +80,18 @@ export function useJson<T>(address: string, version = 0): Loaded<T> {
   return loaded;
 }
 
+/** Asks once, and again when the request changes. For answers that are expensive. */
+export function useOnce<T>(method: 'GET' | 'POST', address: string, body?: object): Loaded<T> {
+  const [loaded, setLoaded] = useState<Loaded<T>>({});
+  useEffect(() => {
+    call<T>(method, address, body).then(
+      (data) => setLoaded({ data }),
+      (error: Error) => setLoaded({ error }),
+    );
+  }, [method, address, JSON.stringify(body)]);
+  return loaded;
+}
+
 /** The last response must not stay on the page once the user has lost the permission, or its subject was deleted. */
 function isGone({ name }: Error): boolean {
   return name.startsWith('NOT_AUTH') || name.endsWith('_UNKNOWN');

@@ -59,11 +59,11 @@ function about(queue: BacklogJson): View {
   return [`${kindText(queue)} · served by node ${queue.node}`, topics];
 }
 
-function purgeWarning({ kind }: BacklogJson): string {
+function purgeWarning({ kind, ready }: BacklogJson): string {
   const effect =
     kind === 'amqp'
-      ? 'All ready messages are removed, and are not dead-lettered. This cannot be undone.'
-      : 'The group skips all ready messages. They stay in their topics for other readers.';
+      ? `All ready messages (${count(ready)}) are removed, and are not dead-lettered. Only an earlier snapshot has them then.`
+      : `The group skips all ready messages (${count(ready)}). They stay in their topics for other readers.`;
   return `${effect} Messages that consumers hold are kept.`;
 }
 

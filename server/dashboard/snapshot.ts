@@ -15,7 +15,8 @@ export function BackupCard(): View {
   const backup = error === undefined ? data?.backup : undefined;
   if (backup === undefined) return undefined;
   const tone = backup.isAtRisk ? 'bad' : backup.lossMs === undefined ? 'muted' : 'good';
-  return card('Backup', note(`Lost if every disk died now: ${backup.detail}.`, tone));
+  const kept = backup.keptBytes && note(`Stores keep ${size(backup.keptBytes)} of deleted records for it.`);
+  return card('Backup', note(`Lost if every disk died now: ${backup.detail}.`, tone), kept);
 }
 
 export function snapshotCard(): View {

@@ -2,11 +2,12 @@ import { h } from 'preact';
 import { useState } from 'preact/hooks';
 import type { TopicTablesJson } from '../src/features/tables/table-lookup.ts';
 import type { TopicJson } from '../src/features/topics/topic-routes.ts';
-import { call, url } from './api.ts';
+import type { EffectsJson } from '../src/features/undo/effects.ts';
+import { call, url, useOnce } from './api.ts';
 import { Confirm } from './confirm.ts';
 import { card, hrefOf, note, type View } from './layout.ts';
 
-const EFFECT = 'All messages of the topic are deleted permanently, including archived ones.';
+const EFFECT = 'All messages of the topic are deleted, including archived ones.';
 const TABLE_KEPT = ' Its table is kept, and catches up first unless it is stopped or failing.';
 const TABLE_DROPPED = ' Its table is deleted too, with all its files.';
 
@@ -22,6 +23,11 @@ export function DeleteTopic({ topic: { name, tables } }: { readonly topic: Topic
     'Delete this topic',
     note(effect),
     tables && h('p', null, h('label', null, checkbox, ' Also drop its table')),
-    h(Confirm, { action: 'Delete', name, run }, effect),
+    h(Confirm, { action: 'Delete', name, run }, effect, ' ', h(Effects, { name })),
   );
+}
+
+function Effects({ name }: { readonly name: string }): View {
+  const { data, error } = useOnce<EffectsJson>('POST', url(['topics', name, 'effects']), {});
+  return data?.lines.join(' ') ?? (error ? 'Could not tell how many, or whether a backup has them.' : 'Counting…');
 }

@@ -8,6 +8,7 @@ import { useContext, useRef } from 'preact/hooks';
 import type { EnginesJson } from '../src/features/cost/usage-routes.ts';
 import type { TopicTablesJson } from '../src/features/tables/table-lookup.ts';
 import type { TopicJson, TopicSettingsJson } from '../src/features/topics/topic-routes.ts';
+import type { EffectsJson } from '../src/features/undo/effects.ts';
 import { call, url, useJson } from './api.ts';
 import { Field, Form, type Values } from './form.ts';
 import { exact } from './format.ts';
@@ -77,9 +78,13 @@ export function TopicSettings({ topic, altered }: AlterProps): View {
   return [card('Settings', form), !topic.internal && operations?.includes('delete') && h(DeleteTopic, { topic })];
 }
 
-/** @returns the warnings as text, or `undefined` if the user declines to move to a less durable engine */
+/** @returns the warnings as text, or `undefined` if the user declines to lose records or durability */
 export async function alter({ topic, altered }: AlterProps, settings: object): Promise<string | undefined> {
   const address = url(['topics', topic.name]);
+  // the change itself reports invalid settings
+  const effects = await call<EffectsJson>('POST', url(['topics', topic.name, 'effects']), { settings }).catch(() => {});
+  if (effects?.backup !== undefined && !confirm(`${effects.lines.join('\n')}\n\nChange the settings?`))
+    return undefined;
   let answer: { readonly warnings?: readonly string[] };
   try {
     answer = await call('PATCH', address, { settings });

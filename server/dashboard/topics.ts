@@ -1,6 +1,7 @@
 import { h } from 'preact';
 import type { TopicUsageJson } from '../src/features/cost/topic-usage.ts';
 import type { UsageJson } from '../src/features/cost/usage-routes.ts';
+import { DeletedTopics } from './deleted-topics.ts';
 import { count, money, size } from './format.ts';
 import { EngineName, hrefOf, link, row, table, type View } from './layout.ts';
 import { useRates } from './live.ts';
@@ -16,6 +17,7 @@ export function Topics({ engine }: { readonly engine?: string }): View {
   });
   // a user who may create only some names gets the link by searching for one of them
   const mayCreate = useMay('topic', search)('create');
+  const mayRestore = useMay()('alter');
   const create = mayCreate && !engine && h('a', { class: 'button', href: hrefOf('new-topic', search) }, 'New topic');
   const none = empty(
     engine
@@ -30,6 +32,7 @@ export function Topics({ engine }: { readonly engine?: string }): View {
       row(searchField, create),
       show(({ topics }) => h(UsageTable, { topics, empty: none })),
     ),
+    mayRestore && !engine && h(DeletedTopics, null),
   ];
 }
 

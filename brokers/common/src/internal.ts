@@ -89,6 +89,7 @@ export { frameOf } from './schemas/framing.ts';
 export type { ImportedVersion } from './schemas/import.ts';
 export { type InternalCatalog, type InternalRegistry, internalRegistry } from './schemas/internals.ts';
 export type { DecodedPayload, EncodedPayload } from './schemas/record-decoder.ts';
+export { restoreSchemas } from './schemas/restore.ts';
 export { REGISTRY_MODES, type RegistryMode, type SchemaRow } from './schemas/schema.ts';
 export type { WantedSchemas } from './schemas/source-ids.ts';
 export { subjectOf, tableSubjectOf } from './schemas/topic-subjects.ts';

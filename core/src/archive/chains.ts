@@ -69,7 +69,7 @@ export async function headsOf(meta: Meta): Promise<Map<string, HeadRow>> {
  * that has been deleted in the meantime is left out, and so is one that the engine cannot read.
  */
 export async function locate(
-  { rows, gaps }: SealedRows,
+  { rows, gaps }: Pick<SealedRows, 'rows' | 'gaps'>,
   shelf: ArchiveShelf,
   known: ReadonlyMap<string, ArchivePlace>,
   unreadable = (_row: SegmentRow): void => {},
@@ -137,7 +137,7 @@ export async function sealedRows(meta: Meta, name: string, instance: string): Pr
   }
 }
 
-function toArchivedSegment(row: SegmentRow, place: ArchivePlace): ArchivedSegment {
+export function toArchivedSegment(row: SegmentRow, place: ArchivePlace): ArchivedSegment {
   const { seq, id, base, end, epoch, epochs, aborted, bytes, crc, minTs, maxTs, appendMaxTs } = row;
   return {
     seq,

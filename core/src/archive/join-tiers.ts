@@ -38,7 +38,7 @@ export function joinTiers<Tier extends { readonly manifest: ArchiveManifest }>(
 export function tierLookup<Tier extends { readonly manifest: ArchiveManifest }>(
   tiers: readonly Tier[],
 ): (segment: ArchivedSegment) => Tier {
-  const all = tiers.flatMap((tier) => segmentsIn(tier.manifest).map(({ id, base }) => ({ id, base, tier })));
+  const all = tiers.flatMap((tier) => withKept(tier.manifest).map(({ id, base }) => ({ id, base, tier })));
   const byId = Map.groupBy(all, ({ id }) => id);
   return ({ id, base }) => {
     // a node and its copy may have used one id for different offsets
@@ -51,6 +51,11 @@ export function tierLookup<Tier extends { readonly manifest: ArchiveManifest }>(
 
 export function segmentsIn({ topics }: ArchiveManifest): ArchivedSegment[] {
   return topics.flatMap(({ shards }) => shards.flatMap(({ segments }) => segments));
+}
+
+/** Also those that are kept for scheduled snapshots. */
+export function withKept(manifest: ArchiveManifest): ArchivedSegment[] {
+  return [...(manifest.kept ?? []).map(({ segment }) => segment), ...segmentsIn(manifest)];
 }
 
 /**

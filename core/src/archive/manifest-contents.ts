@@ -12,7 +12,7 @@ import { instancesOf } from '../settings/tiers.ts';
 import { topicKey } from '../topics/table.ts';
 import { claimAnnotations, retainedAnnotations } from './archived-annotations.ts';
 import { headsOf, type OpenRow } from './chains.ts';
-import type { ArchivedSegment, ArchivedShard, ArchivedTopic } from './manifest.ts';
+import type { ArchivedSegment, ArchivedShard, ArchivedTopic, KeptSegment } from './manifest.ts';
 import { MANIFEST_ROWS, manifestRowCodec } from './manifest-row.ts';
 import { OtherInstances } from './other-instances.ts';
 
@@ -152,8 +152,13 @@ export function idsOf(topics: readonly ArchivedTopic[]): Set<string> {
 }
 
 /** Hashes only the fields that warrant a new manifest, since shard heads change constantly. */
-export function digestOf(topics: readonly ArchivedTopic[], otherArchives: readonly string[]): string {
+export function digestOf(
+  topics: readonly ArchivedTopic[],
+  otherArchives: readonly string[],
+  kept: readonly KeptSegment[] = [],
+): string {
   const hash = createHash('sha256');
+  for (const one of kept) hash.update(`${one.segment.id} ${one.kept.since}`);
   if (topics.length > 0) hash.update(otherArchives.join());
   for (const { name, id, shardCount, settings, annotations = {}, otherInstances = [], shards } of topics) {
     hash.update(JSON.stringify([name, id, shardCount, settings, ...otherInstances]));

@@ -5,13 +5,22 @@
 
 import type { Topic, TopicEvent } from '../adapter.ts';
 import { type ErrorJson, errorToJson, StorageError } from '../runtime/errors.ts';
+import { splitBySize } from '../runtime/split-by-size.ts';
 import type { Timer } from '../runtime/world.ts';
 import { instancesOf } from '../settings/tiers.ts';
 import { asStorageError } from '../shard/failure.ts';
 import { AdditionsWriter, type FullListing } from './additions-writer.ts';
 import { shardsOn } from './chains.ts';
+import { listKept } from './kept.ts';
 import { ListedShards } from './listed-shards.ts';
-import { type ArchivedTopic, encodeDocument, type MetaPosition, paginate } from './manifest.ts';
+import {
+  type ArchivedTopic,
+  encodeDocument,
+  type KeptSegment,
+  type MetaPosition,
+  PAGE_BYTES,
+  paginate,
+} from './manifest.ts';
 import { digestOf, idsOf, ManifestContents, type ManifestSource, shardNamesOf } from './manifest-contents.ts';
 import { ManifestLedger } from './manifest-ledger.ts';
 import { type DurableManifest, isNewestLost, type ManifestRow } from './manifest-row.ts';
@@ -79,6 +88,7 @@ export class ManifestUpdater {
   /** Whether write-ahead objects wait for the next manifest. */
   #hasAppended = false;
   #writing = false;
+  #kept: readonly KeptSegment[] = [];
   #newest: DurableManifest | undefined;
   #error: StorageError | undefined;
   /** The earliest time for the next manifest, in monotonic ms. */
@@ -302,12 +312,13 @@ export class ManifestUpdater {
       throw new StorageError('META_GUARD_FAILED', 'this node does not know all topics yet', { retryable: true });
     const topics = await this.#contents.allTopics((name) => this.shards.get(name));
     const otherArchives = await this.#contents.otherArchives();
-    const digest = digestOf(topics, otherArchives);
+    this.#kept = await listKept(this.#options, this.#kept);
+    const digest = digestOf(topics, otherArchives, this.#kept);
     const { next, durable } = ledger.row;
     const newest = durable.at(-1);
     // a document after the newest known manifest may have been written without being recorded
     const isKnown = newest !== undefined && next === newest.number + 1 && newest.digest === digest;
-    const isUnused = newest === undefined && next === 1 && topics.length === 0;
+    const isUnused = newest === undefined && next === 1 && topics.length + this.#kept.length === 0;
     if (isUrgent || isNewestLost(ledger.row) || (!isKnown && !isUnused))
       await this.#put(ledger, { topics, otherArchives, writtenAt, digest, movesUpTo, urgentUpTo, asOf });
     else if (movesUpTo > (ledger.row.movesUpTo ?? 0)) await ledger.change({ movesUpTo });
@@ -327,7 +338,11 @@ export class ManifestUpdater {
     { topics, otherArchives, writtenAt, digest, movesUpTo, urgentUpTo, asOf }: Draft,
   ): Promise<void> {
     const { clock, instance, cluster, shelf, written, pageBytes, intervalMs } = this.#options;
-    const parts = paginate(topics, pageBytes);
+    const keptPages = [...splitBySize(this.#kept, pageBytes ?? PAGE_BYTES, (one) => JSON.stringify(one).length)];
+    const parts = [
+      ...keptPages.map((kept) => ({ topics: [], kept })),
+      ...paginate(topics, pageBytes).map((part) => ({ topics: part })),
+    ];
     const pages = parts.length - 1;
     const first = await ledger.reserve(parts.length);
     // from here on this manifest may be the newest, whether or not its write is acknowledged
@@ -335,7 +350,7 @@ export class ManifestUpdater {
     const head = { pages, writtenAt, cluster, instance, asOf, ...(otherArchives.length > 0 && { otherArchives }) };
     for (const [index, part] of parts.entries()) {
       const number = first + index;
-      const bytes = encodeDocument({ ...head, kind: index === pages ? 'manifest' : 'page', number, topics: part });
+      const bytes = encodeDocument({ ...head, kind: index === pages ? 'manifest' : 'page', number, ...part });
       await this.#additions.during(ledger, shelf.putManifest(number, bytes));
     }
     const newest = { number: first + pages, pages, writtenAt, digest, topicsUpTo: asOf.revision };

@@ -29,6 +29,19 @@ export interface ArchiveManifest {
   /** The newest of the later documents whose additions `topics` includes, if any. */
   readonly additions?: { readonly number: number; readonly writtenAt: number };
   readonly topics: readonly ArchivedTopic[];
+  /** @internal */
+  readonly kept?: readonly KeptSegment[];
+}
+
+/** @internal A segment whose records its topic has lost, and that is kept for scheduled snapshots. */
+export interface KeptSegment {
+  readonly topicId: string;
+  readonly shard: number;
+  /** The topic's name, and the wall time of the loss. */
+  readonly kept: { readonly name: string; readonly since: number; readonly until: number };
+  /** The segment's records below this offset had been erased before. */
+  readonly erasedTo: number;
+  readonly segment: ArchivedSegment;
 }
 
 /** A point in Meta's history. A restore or a takeover begins a higher era, because its revisions may be lower. */
@@ -97,6 +110,8 @@ export interface Document {
   /** Only in a page with additions: the newest earlier manifest or additions known to be in the store; 0: none. */
   readonly follows?: number;
   readonly topics: readonly ArchivedTopic[];
+  /** @internal Only in pages. */
+  readonly kept?: readonly KeptSegment[];
   readonly pages: number;
   readonly writtenAt: number;
   readonly cluster: string;
@@ -114,13 +129,14 @@ export function paginate(topics: readonly ArchivedTopic[], pageBytes: number = P
 
 /** Encodes one document. For a manifest, `pages` is the number of preceding documents that belong to it. */
 export function encodeDocument(document: Document): Uint8Array {
-  const { kind, number, follows, topics, pages, writtenAt, cluster, instance, otherArchives, asOf } = document;
+  const { kind, number, follows, topics, kept, pages, writtenAt, cluster, instance, otherArchives, asOf } = document;
   const head = { magic: MANIFEST_MAGIC, version: MANIFEST_VERSION, kind, number };
   const isPart = kind === 'page' && follows === undefined;
   const body = {
     ...head,
     ...(!isPart && { follows, pages, writtenAt, cluster, instance, otherArchives, asOf }),
     topics,
+    kept,
   };
   const line = Buffer.from(`${JSON.stringify(body)}\n`);
   return Buffer.concat([line, Buffer.from(`${JSON.stringify({ crc32c: hex(crc32c(line)) })}\n`)]);

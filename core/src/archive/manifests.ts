@@ -4,6 +4,7 @@
  */
 import type { Topic } from '../adapter.ts';
 import { firstAppendAt, headCodec, segmentCodec } from '../chain/chain.ts';
+import { REFERENCES } from '../chain/references.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import type { StorageProblem } from '../engine/status.ts';
 import type { Meta, MetaEvent } from '../meta/port.ts';
@@ -38,6 +39,7 @@ export interface ManifestsOptions {
   wake(instance: string): void;
   /** Requests the maintenance of the engines. */
   released?(): void;
+  referencesChanged?(): void;
   /** Waits between attempts to reach Meta. */
   pause(): Promise<void>;
   committed(topic: Topic, shard: number): Promise<number>;
@@ -159,6 +161,7 @@ export class Manifests {
       this.#follow(SCHEMA_HEAD, revision, signal, () => this.schemas.changed()),
       this.#follow('chain/', revision, signal, (event) => this.#segmentChanged(event)),
       this.#follow('shard/', revision, signal, (event) => this.#headChanged(event)),
+      this.#follow(REFERENCES, revision, signal, () => this.#referencesChanged()),
       this.#follow(MANIFEST_ROWS, revision, signal, (event) => this.#manifestsChanged(event)),
     ]);
   }
@@ -278,6 +281,11 @@ export class Manifests {
         await this.#options.pause(); // the status reports that Meta is unavailable
       }
     }
+  }
+
+  #referencesChanged(): void {
+    for (const updater of this.#updaters.values()) updater.markTopicsChanged();
+    this.#options.referencesChanged?.();
   }
 
   #manifestsChanged(event: MetaEvent): void {

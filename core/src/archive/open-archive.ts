@@ -108,9 +108,10 @@ async function manifestOf(
   additions: readonly Document[],
 ): Promise<ArchiveManifest> {
   const { number, writtenAt, cluster, instance, asOf } = document;
-  const pages = [];
+  const pages: Document[] = [];
   for (let page = number - document.pages; page < number; page++)
-    pages.push(decodeDocument(await reader.readManifest(page), page).topics);
+    pages.push(decodeDocument(await reader.readManifest(page), page));
+  const kept = pages.flatMap((page) => page.kept ?? []);
   const newest = additions.at(-1);
   const { otherArchives } = newest ?? document;
   return {
@@ -122,8 +123,9 @@ async function manifestOf(
     ...(asOf && { asOf }),
     ...(otherArchives && { otherArchives }),
     ...(newest && { additions: { number: newest.number, writtenAt: newest.writtenAt } }),
+    ...(kept.length > 0 && { kept }),
     topics: withAdditions(
-      [...pages, document.topics].flat(),
+      [...pages, document].flatMap(({ topics }) => topics),
       additions.map(({ topics }) => topics),
     ),
   };

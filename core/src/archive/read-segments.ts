@@ -4,9 +4,8 @@ import { SegmentStats } from '../chain/chain.ts';
 import type { ArchiveReader, SegmentReader } from '../engine.ts';
 import { isStorageError, StorageError } from '../runtime/errors.ts';
 import { asStorageError } from '../shard/failure.ts';
+import { chunksOf } from '../shard/read/chunks-of.ts';
 import type { ArchivedSegment } from './manifest.ts';
-
-const READ_BYTES: number = 1024 * 1024;
 
 /**
  * Yields the segments' batches in order, starting at `from`. Gaps between segments are not in the archive and are
@@ -60,12 +59,7 @@ async function* batchesOf(
         segment,
         `it holds ${base} to ${end}, the manifest says ${segment.base} to ${segment.end}`,
       );
-    for (let at = from; at < segment.end; ) {
-      const { bytes, next } = await opened.read(at, { maxBytes: READ_BYTES });
-      if (bytes.length > 0) yield bytes;
-      if (next <= at) return;
-      at = next;
-    }
+    yield* chunksOf(opened, from, end);
   } finally {
     await opened.close();
   }

@@ -1,7 +1,7 @@
 /** The Meta row that marks a restore of an archive or a snapshot as in progress. */
 import type { Meta, MetaCommitResult } from '../meta/port.ts';
+import type { MetaWriter } from '../meta/put-all.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
-import type { MetaWriter } from '../recovery/write-plan.ts';
 import { RobustError } from '../runtime/errors.ts';
 
 export interface RestoreMarker {

@@ -10,10 +10,11 @@ import { liveKey } from '../chain/chain.ts';
 import type { ArchiveReader } from '../engine.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta, MetaMutation } from '../meta/port.ts';
+import type { MetaWriter } from '../meta/put-all.ts';
 import type { ChainPlan } from '../recovery/chain-plan.ts';
 import { SCHEMAS } from '../recovery/schema-rows.ts';
 import { skipsFor } from '../recovery/skips.ts';
-import { type MetaWriter, skipIds, writeChain } from '../recovery/write-plan.ts';
+import { skipIds, writeChain } from '../recovery/write-plan.ts';
 import { isStorageError, StorageError } from '../runtime/errors.ts';
 import type { Clock, Random } from '../runtime/world.ts';
 import { type ChangedSetting, changedSettings } from '../settings/changed-settings.ts';
@@ -26,7 +27,8 @@ import { restoreAnnotations } from '../topics/restored-start.ts';
 import { type TopicRow, topicCodec, topicKey } from '../topics/table.ts';
 import { withAppendedSegments } from './appended-segments.ts';
 import { readSchemas } from './archived-schemas.ts';
-import { joinTiers, segmentsIn, tierLookup } from './join-tiers.ts';
+import { joinTiers, segmentsIn, tierLookup, withKept } from './join-tiers.ts';
+import { adoptKept } from './kept.ts';
 import type { ArchivedSegment, ArchivedTopic, ArchiveManifest } from './manifest.ts';
 import { type ManifestRow, manifestKey, manifestRowCodec } from './manifest-row.ts';
 import { type MissingRange, missingRanges } from './missing-ranges.ts';
@@ -264,7 +266,7 @@ export async function findLostSegments(
 ): Promise<Set<string>> {
   const { strays, missing } = compareObjects(reader, manifest);
   for await (const object of strays) stray?.(object);
-  const unlisted = segmentsIn(manifest).filter(({ place }) => missing.has(reader.objectOf(place)));
+  const unlisted = withKept(manifest).filter(({ place }) => missing.has(reader.objectOf(place)));
   const gone = new Set<string>();
   const probe = async ({ id, place }: ArchivedSegment): Promise<void> => {
     try {
@@ -294,11 +296,15 @@ async function adoptAll(
   return incarnation;
 }
 
-/** Makes the next manifest's number higher than that of any document in the store, finished or not. */
+/**
+ * Continues a store's manifests: adopts the kept segments, and makes the next number higher than that of any document
+ * in the store, finished or not.
+ */
 export async function putManifestRow(
   { meta, random, reader, manifest, instance }: Tier & MetaWriter,
   digest: string = NAMED_DIGEST,
 ): Promise<void> {
+  await adoptKept({ meta, random }, { reader, manifest, instance });
   const numbers = await manifestNumbers(reader);
   const { number, pages, writtenAt, additions } = manifest;
   const next = Math.max(additions?.number ?? number, ...numbers.slice(-1)) + 1;

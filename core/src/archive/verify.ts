@@ -4,6 +4,7 @@
  */
 import type { ArchiveReader } from '../engine.ts';
 import type { StorageError } from '../runtime/errors.ts';
+import { withKept } from './join-tiers.ts';
 import type { ArchivedSegment, ArchiveManifest } from './manifest.ts';
 import { checkSegment, manifestMismatch } from './read-segments.ts';
 
@@ -56,13 +57,7 @@ export function compareObjects(
   reader: ArchiveReader,
   manifest: ArchiveManifest,
 ): { readonly strays: AsyncIterable<OrphanObject>; readonly missing: ReadonlySet<string> } {
-  const named = new Set(
-    manifest.topics.flatMap(({ shards }) =>
-      shards.flatMap(({ segments }) =>
-        segments.flatMap(({ place }) => reader.objectsOf?.(place) ?? reader.objectOf(place)),
-      ),
-    ),
-  );
+  const named = new Set(withKept(manifest).flatMap(({ place }) => reader.objectsOf?.(place) ?? reader.objectOf(place)));
   const missing = new Set(named);
   async function* strays(): AsyncGenerator<OrphanObject> {
     for await (const { name, bytes, putAt } of reader.objects()) {

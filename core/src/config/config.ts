@@ -58,6 +58,7 @@ export interface Config {
     readonly every?: number;
     readonly keep?: number;
     readonly copyArchives?: boolean;
+    readonly keepDeleted?: boolean;
   };
   /** `dir` is absolute. */
   readonly tables?: TablesValues;

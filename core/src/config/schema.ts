@@ -237,6 +237,11 @@ export const CORE_SCHEMA: JsonSchema = {
         type: 'boolean',
         description: 'Make scheduled snapshots also copy the records that an archive has, as manual ones do',
       },
+      keepDeleted: {
+        type: 'boolean',
+        description:
+          'Unless false, archives and buckets keep deleted records for as long as scheduled snapshots need them, beyond storage.eraseWithinMs',
+      },
     }),
     tables: TABLES_SCHEMA,
     sources: {

@@ -10,7 +10,7 @@ export function snapshotsOf({ snapshots = {} }: CoreValues, from: string): NonNu
 
 export function snapshotIssues(
   draft: Draft,
-  { snapshots: { dir, engine, every, keep, copyArchives } = {} }: CoreValues,
+  { snapshots: { dir, engine, every, keep, copyArchives, keepDeleted } = {} }: CoreValues,
   engines: readonly ConfiguredEngine[],
 ): ConfigIssue[] {
   const issue = (key: string, message: string, hint: string): ConfigIssue[] => [
@@ -18,10 +18,9 @@ export function snapshotIssues(
   ];
   if (every !== undefined && (dir ?? engine) === undefined)
     return issue('every', 'snapshots have no location', 'Set snapshots.engine or snapshots.dir');
-  if (every === undefined && (keep ?? copyArchives) !== undefined) {
-    const key = keep === undefined ? 'copyArchives' : 'keep';
-    return issue(key, 'it applies only to scheduled snapshots', 'Set snapshots.every, such as 1m');
-  }
+  for (const [key, value] of Object.entries({ keep, copyArchives, keepDeleted }))
+    if (every === undefined && value !== undefined)
+      return issue(key, 'it applies only to scheduled snapshots', 'Set snapshots.every, such as 1m');
   if (engine === undefined) return [];
   if (dir !== undefined) return issue('engine', 'snapshots.dir is also set', 'Set one of the two');
   const snapshotEngines = engines

@@ -12,4 +12,8 @@ export type { Unrestored } from '../snapshot/restore-plan.ts';
 export type { ScheduleRow } from '../snapshot/scheduled/row.ts';
 export { SnapshotSchedule } from '../snapshot/scheduled/schedule.ts';
 export type { TableRestore, TableRestored } from '../snapshot/table-rows.ts';
+export { newestFirst } from '../snapshot/topic/find.ts';
+export type { TopicRestore } from '../snapshot/topic/restore-row.ts';
+export { savedRecords, savedRows } from '../snapshot/topic/saved-state.ts';
+export { type FoundTopic, TopicRestores } from '../snapshot/topic/topic-restores.ts';
 export { isDamageRecorded } from '../snapshot/verify.ts';

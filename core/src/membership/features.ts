@@ -33,6 +33,7 @@ export type Feature =
   | 'archive-within'
   | 'consumer-protocol'
   | 'disposable'
+  | 'kept-segments'
   | 'large-queues'
   | 'machines'
   | 'mirrors'
@@ -118,6 +119,13 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     risk: 'It gives them shards that are stored on their own disks',
     toClear:
       'Give another node the role `broker`, stop the disposable brokers, and wait until `cluster status` no longer lists them',
+  },
+  'kept-segments': {
+    since: '0.1.3',
+    what: 'segments that are kept for snapshots, or shared by restored topics',
+    risk: 'It deletes segments that a restored topic uses, and never erases kept ones',
+    toClear:
+      'Restart each node with `snapshots.keepDeleted: false`. Delete each restored topic, or move it to another instance',
   },
   'large-queues': {
     since: '0.1.2',

@@ -9,11 +9,12 @@ import { readChain } from '../chain/read-chains.ts';
 import { OWNERS, ownerCodec, shardName } from '../membership/rows.ts';
 import { combiningMeta } from '../meta/combining-meta.ts';
 import type { Meta, MetaMutation } from '../meta/port.ts';
+import type { MetaWriter } from '../meta/put-all.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import type { Random } from '../runtime/world.ts';
 import { type ChainPlan, planSkip, type ShardRef } from './chain-plan.ts';
 import { type Skips, skipsFor } from './skips.ts';
-import { type MetaWriter, skipIds, writeChain } from './write-plan.ts';
+import { skipIds, writeChain } from './write-plan.ts';
 
 const COMMIT_BATCH_SIZE = 64;
 

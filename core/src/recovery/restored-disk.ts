@@ -16,13 +16,14 @@ import {
 import type { EngineInstance } from '../engine/instance.ts';
 import { founderOf } from '../membership/cluster.ts';
 import { HEARTBEATS, heartbeatCodec } from '../membership/rows.ts';
+import type { MetaWriter } from '../meta/put-all.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { Pace } from '../runtime/async/pace.ts';
 import type { Clock } from '../runtime/world.ts';
 import { TOPICS, topicCodec } from '../topics/table.ts';
 import { planSkip, type ShardRef } from './chain-plan.ts';
 import { skipsFor } from './skips.ts';
-import { type MetaWriter, writeChain } from './write-plan.ts';
+import { writeChain } from './write-plan.ts';
 
 const GAP_CONCURRENCY = 64;
 

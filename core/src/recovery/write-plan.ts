@@ -1,19 +1,13 @@
 /** Stores what a procedure has planned after lost history. */
 import { headCodec, headKey, segmentCodec, segmentKey } from '../chain/chain.ts';
+import { borrowed, referencePut } from '../chain/references.ts';
 import { skipDisposableIds } from '../membership/disposable-rows.ts';
-import { META_LIMITS, type Meta, type MetaMutation } from '../meta/port.ts';
-import type { Random } from '../runtime/world.ts';
+import type { MetaMutation } from '../meta/port.ts';
+import { type MetaWriter, putAll } from '../meta/put-all.ts';
 import { skipProducerIds } from '../topics/producer-ids.ts';
 import type { ChainPlan } from './chain-plan.ts';
 import { resumeSchemas, type SchemaRows } from './schema-rows.ts';
 import type { Skips } from './skips.ts';
-
-export interface MetaWriter {
-  readonly meta: Meta;
-  readonly random: Random;
-}
-
-export type Put = NonNullable<MetaMutation['puts']>[number];
 
 /**
  * Writes the head first, so that an interrupted plan never leaves a row whose sequence number can be used again.
@@ -27,6 +21,7 @@ export async function writeChain(
 ): Promise<boolean> {
   const puts = [
     { key: headKey(topicId, shard), value: headCodec.encode(head) },
+    ...borrowed(topicId, shard, rows).map(referencePut),
     ...rows.map((row) => ({ key: segmentKey(topicId, shard, row.seq), value: segmentCodec.encode(row) })),
     ...(together?.puts ?? []),
   ];
@@ -40,21 +35,4 @@ export async function skipIds({ meta, random }: MetaWriter, skips: Skips, schema
   if (skips.schemaIds > 0) await resumeSchemas(meta, random, schemas ?? new Map(), skips.schemaIds);
   if (skips.nodeIds > 0) await skipDisposableIds(meta, random, skips.nodeIds);
   await skipProducerIds(meta, random, skips.producerIds, skips.needsProducerRange);
-}
-
-/** Writes the rows in as few commits as Meta's limits allow. */
-export async function putAll({ meta, random }: MetaWriter, all: AsyncIterable<Put> | Iterable<Put>): Promise<void> {
-  let puts: Put[] = [];
-  let bytes = 0;
-  for await (const put of all) {
-    const size = Buffer.byteLength(put.key) + put.value.length;
-    if (puts.length === META_LIMITS.operations || bytes + size > META_LIMITS.bytes) {
-      await meta.commit({ id: random.uuid(), puts });
-      puts = [];
-      bytes = 0;
-    }
-    puts.push(put);
-    bytes += size;
-  }
-  if (puts.length > 0) await meta.commit({ id: random.uuid(), puts });
 }

@@ -36,7 +36,10 @@ export interface HoldOwner {
   deleteWhenRead(topic: Topic, remove: () => Promise<void>): Promise<void>;
 }
 
-export type DeleteOptions = Parameters<StorageAdapter['deleteTopic']>[1];
+/** With `erase`, no segment is kept for backups. */
+export type DeleteOptions =
+  | (NonNullable<Parameters<StorageAdapter['deleteTopic']>[1]> & { readonly erase?: boolean })
+  | undefined;
 
 /** The holds on all topics, and their owners on this node. */
 export class Holds {

@@ -5,7 +5,7 @@ import { AbortedIndex, abortedInArchive } from '../batch/transactions/aborted.ts
 import { endingOf, transactionOf } from '../batch/transactions/control-batch.ts';
 import type { Range } from '../shard/read/readable.ts';
 import type { Trim } from './live-archives.ts';
-import type { PlannedShard, RestoreArchives } from './restore-archives.ts';
+import type { PartSources, PlannedShard } from './restore-archives.ts';
 import type { Part } from './restore-plan.ts';
 import type { Batch } from './save-shard.ts';
 
@@ -16,7 +16,7 @@ type LastMarkers = Readonly<Record<'beforeCut' | 'ownCommits', Map<number, numbe
 
 export class ArchivedParts {
   readonly #plan: PlannedShard;
-  readonly #archives: RestoreArchives;
+  readonly #archives: PartSources;
   readonly #signal: AbortSignal;
   readonly #aborted: AbortedIndex;
   /** A stale shard ends before the cut, and nobody would redo the transactions in between either. */
@@ -25,7 +25,7 @@ export class ArchivedParts {
   /** Covers the records after the cut that compaction has removed, and that are not reported yet. */
   #removed: Range | undefined;
 
-  constructor(plan: PlannedShard, archives: RestoreArchives, signal: AbortSignal, takenAt: number) {
+  constructor(plan: PlannedShard, archives: PartSources, signal: AbortSignal, takenAt: number) {
     this.#keepsBefore = plan.bounds.staleSince === undefined ? 0 : takenAt;
     this.#plan = plan;
     this.#archives = archives;

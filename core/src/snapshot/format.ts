@@ -51,6 +51,8 @@ export interface SnapshotManifest {
   readonly staleShards?: number;
   /** @internal It has no topics, and its node may have lost those of another cluster in the store. */
   readonly isBlank?: true;
+  /** @internal The times of earlier snapshots that thinning must keep. */
+  readonly spared?: readonly number[];
   /** By instance with manifests: the cluster's folder in its store. */
   readonly archives?: Readonly<Record<string, string>>;
   readonly origin?: Origin | undefined;

@@ -1,17 +1,25 @@
 /** The archives of a snapshot's cluster, as they are at the time of the restore. */
 import { withAppendedSegments } from '../archive/appended-segments.ts';
-import { type JoinedShard, type JoinedTopic, joinTiers, segmentsIn, tierLookup } from '../archive/join-tiers.ts';
+import {
+  type JoinedShard,
+  type JoinedTopic,
+  joinTiers,
+  segmentsIn,
+  tierLookup,
+  withKept,
+} from '../archive/join-tiers.ts';
 import { withReplacedQueue, withStartAtCut } from '../archive/later-consumers.ts';
-import type { ArchivedSegment } from '../archive/manifest.ts';
+import type { ArchivedSegment, KeptSegment } from '../archive/manifest.ts';
 import { type MissingRange, missingRanges } from '../archive/missing-ranges.ts';
 import { checkSegment } from '../archive/read-segments.ts';
 import { findLostSegments, putManifestRow } from '../archive/restore.ts';
 import { toSealedRow } from '../archive/restored-chain.ts';
 import type { OrphanObject } from '../archive/verify.ts';
 import { NEW_HEAD, type SegmentRow } from '../chain/chain.ts';
+import type { SegmentReader } from '../engine.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta } from '../meta/port.ts';
-import type { MetaWriter } from '../recovery/write-plan.ts';
+import type { MetaWriter } from '../meta/put-all.ts';
 import { isStorageError } from '../runtime/errors.ts';
 import type { Clock } from '../runtime/world.ts';
 import { isInternal } from '../settings/internal.ts';
@@ -22,7 +30,14 @@ import type { SnapshotFolder } from './folder.ts';
 import type { SavedShard, SavedTopic } from './format.ts';
 import { type ArchiveTier, LiveArchives } from './live-archives.ts';
 import { isCompacted } from './live-topics.ts';
-import { type Part, planShard, type ShardPlan, type Unrestored, withoutDamage } from './restore-plan.ts';
+import {
+  type Part,
+  planShard,
+  type ShardPlan,
+  type Unrestored,
+  withKeptSegments,
+  withoutDamage,
+} from './restore-plan.ts';
 import { keptByEither } from './takeover/resume-topic.ts';
 
 /** For a restore that never reuses an offset or an id, and uses the archives. */
@@ -42,6 +57,14 @@ export interface Continuation {
   report(unrestored: readonly Unrestored[]): void;
 }
 
+/** Where a restore finds the records that a snapshot has left to a store. */
+export interface PartSources {
+  readonly live: Pick<LiveArchives, 'read' | 'report'>;
+  /** For a segment that stays in its place. */
+  rowOf(segment: ArchivedSegment, engine: string): SegmentRow;
+  open(segment: ArchivedSegment): Promise<SegmentReader>;
+}
+
 export interface PlannedShard extends ShardPlan {
   readonly listed: JoinedShard;
 }
@@ -51,9 +74,11 @@ const MAX_LISTING_MS = 60_000;
 const KEEP_SOURCES_MS = 600_000;
 const UNUSED_SHARD: SavedShard = { logStart: 0, end: 0, epoch: 0 };
 
-export class RestoreArchives {
+export class RestoreArchives implements PartSources {
   readonly tiers: readonly ArchiveTier[];
   readonly tierOf: (segment: ArchivedSegment) => ArchiveTier;
+  /** Of all listed segments. */
+  readonly ids: ReadonlySet<string>;
   readonly live: LiveArchives;
   readonly #mode: Continuation;
   /** The ids of archived segments and of topics with a damaged list, and the hashes of the snapshot's chunks. */
@@ -62,10 +87,13 @@ export class RestoreArchives {
   readonly #incarnations = new Map<string, string>();
   /** By id. */
   #topics = new Map<string, JoinedTopic<ArchiveTier>['topic']>();
+  /** By `<topic id>/<shard>`. */
+  #kept = new Map<string, KeptSegment[]>();
 
   private constructor(tiers: readonly ArchiveTier[], mode: Continuation) {
     this.tiers = tiers;
     this.tierOf = tierLookup(tiers);
+    this.ids = new Set(tiers.flatMap(({ manifest }) => withKept(manifest).map(({ id }) => id)));
     this.live = new LiveArchives(tiers, (range) => {
       const { topic, shard, base, cause } = range;
       const before = this.#unrestored.findLastIndex(
@@ -124,7 +152,8 @@ export class RestoreArchives {
     const archived = this.#topics.get(topic.id);
     const byIndex = new Map(archived?.shards.map((one) => [one.shard, one]));
     return topic.shards.map((cut, shard) => {
-      const listed = byIndex.get(shard) ?? { ...NEW_HEAD, shard, segments: [], replaced: [] };
+      const current = byIndex.get(shard) ?? { ...NEW_HEAD, shard, segments: [], replaced: [] };
+      const listed = withKeptSegments(current, this.#kept.get(`${topic.id}/${shard}`) ?? []);
       const saved = segments
         ? (segments.get(shard) ?? []).flatMap((segment) => withoutDamage(segment, this.#lost))
         : [wholeShardDamaged(topic, shard, cut)];
@@ -210,6 +239,10 @@ export class RestoreArchives {
     return toSealedRow(segment, { engine, tierOf: () => ({ instance, incarnation }) });
   }
 
+  open(segment: ArchivedSegment): Promise<SegmentReader> {
+    return this.tierOf(segment).reader.openReader(segment.place);
+  }
+
   async #findDamage(folder: SnapshotFolder, { source, isAdopted, chunks }: Part): Promise<void> {
     if (source && !isAdopted && (await checkSegment(this.tierOf(source).reader, source))) this.#lost.add(source.id);
     for (const chunk of chunks)
@@ -229,6 +262,10 @@ export class RestoreArchives {
     const listed = this.#mode.takesOver ? [] : this.#mode.tiers.flatMap(({ manifest }) => segmentsIn(manifest));
     for (const { id } of await this.live.superseded(listed.filter((one) => this.#lost.has(one.id))))
       this.#lost.delete(id);
+    const kept = this.tiers
+      .flatMap(({ manifest }) => manifest.kept ?? [])
+      .filter(({ segment }) => !this.#lost.has(segment.id));
+    this.#kept = Map.groupBy(kept, ({ topicId, shard }) => `${topicId}/${shard}`);
     this.#topics = new Map(
       joinTiers(this.tiers, ({ id }) => !this.#lost.has(id)).map(({ topic }) => [topic.id, topic]),
     );

@@ -1,5 +1,5 @@
 /** Decides where each part of a restored shard comes from: the snapshot, or an archive. Pure. */
-import type { ArchivedSegment, ArchivedShard } from '../archive/manifest.ts';
+import type { ArchivedSegment, ArchivedShard, KeptSegment } from '../archive/manifest.ts';
 import type { SavedSegment, SavedShard } from './format.ts';
 
 /** Becomes one segment of the restored shard. */
@@ -47,22 +47,39 @@ export interface PlanOptions {
   instanceOf(segment: ArchivedSegment): string;
 }
 
-type Listed = Pick<ArchivedShard, 'shard' | 'logStart' | 'segments'>;
+type Listed = Pick<ArchivedShard, 'shard' | 'logStart' | 'segments' | 'nextSeq'> & { readonly keptFrom?: number };
+
+/** Adds the segments that were kept for snapshots. Each precedes the copies that have replaced it with fewer records. */
+export function withKeptSegments<One extends Listed>(
+  listed: One,
+  kept: readonly Pick<KeptSegment, 'segment' | 'erasedTo'>[],
+): One {
+  if (kept.length === 0) return listed;
+  const byId = new Map([...kept.map(({ segment }) => segment), ...listed.segments].map((one) => [one.id, one]));
+  const segments = [...byId.values()].sort((a, b) => a.base - b.base || a.seq - b.seq);
+  const nextSeq = segments.reduce((next, { seq }) => Math.max(next, seq + 1), listed.nextSeq);
+  const keptFrom = kept.reduce((from, { erasedTo }) => Math.min(from, erasedTo), listed.logStart);
+  return { ...listed, segments, nextSeq, keptFrom };
+}
 
 export function planShard(cut: SavedShard, saved: readonly Part[], listed: Listed, options: PlanOptions): ShardPlan {
   const parts: Part[] = [];
   const absent: AbsentRange[] = [];
   let { logStart } = cut;
-  const partsIn = (from: number, to: number): Part[] =>
-    listed.segments
-      .filter(({ base, end }) => base < to && end > Math.max(from, logStart, listed.logStart))
-      .map((source) => {
-        const { id, epoch, appendMaxTs: appendedAt, reset } = source;
-        const range = { base: Math.max(from, source.base), end: Math.min(to, source.end) };
-        const instance = options.instanceOf(source);
-        const last = reset !== undefined && range.end === source.end && { reset };
-        return { shard: listed.shard, id, instance, epoch, appendedAt, ...range, ...last, chunks: [], source };
-      });
+  const { keptFrom = listed.logStart } = listed;
+  const partsIn = (from: number, to: number): Part[] => {
+    let at = from;
+    return listed.segments.flatMap((source) => {
+      const { id, epoch, appendMaxTs: appendedAt, reset } = source;
+      const range = { base: Math.max(at, source.base), end: Math.min(to, source.end) };
+      if (range.base >= range.end || source.end <= Math.max(logStart, keptFrom)) return [];
+      at = range.end;
+      const instance = options.instanceOf(source);
+      const last = reset !== undefined && range.end === source.end && { reset };
+      return { shard: listed.shard, id, instance, epoch, appendedAt, ...range, ...last, chunks: [], source };
+    });
+  };
+  const addAbsent = (base: number, end: number) => absent.push({ base, end, isDeleted: end <= listed.logStart });
   for (const segment of saved) {
     const inArchive = partsIn(segment.base, segment.end)[0]?.instance;
     if (!segment.archived && !(segment.isDamaged && inArchive)) {
@@ -71,19 +88,20 @@ export function planShard(cut: SavedShard, saved: readonly Part[], listed: Liste
       continue;
     }
     const base = Math.max(segment.base, logStart);
-    let next = Math.max(base, Math.min(listed.logStart, segment.end));
-    if (next > base) absent.push({ base, end: next, isDeleted: true });
+    let next = Math.max(base, Math.min(keptFrom, segment.end));
+    if (next > base) addAbsent(base, next);
     if (parts.every(({ lost }) => lost) && next > base) logStart = next;
     for (const part of next < segment.end ? partsIn(segment.base, segment.end) : []) {
-      if (part.base > next) absent.push({ base: next, end: part.base, isDeleted: false });
+      if (part.base > next) addAbsent(next, part.base);
       const isWhole = part.base === part.source?.base && part.end === part.source.end;
       parts.push({ ...part, isAdopted: options.adopts && isWhole });
       next = part.end;
     }
-    if (next < segment.end) absent.push({ base: next, end: segment.end, isDeleted: false });
+    if (next < segment.end) addAbsent(next, segment.end);
   }
   const later = options.extends ? partsIn(cut.end, Number.POSITIVE_INFINITY) : [];
-  for (const part of later) parts.push({ ...part, isAfterCut: part.base >= options.copiedTo });
+  for (const part of later.filter(({ end }) => end > listed.logStart))
+    parts.push({ ...part, isAfterCut: part.base >= options.copiedTo });
   return { bounds: { ...cut, logStart }, parts: parts.filter(({ end }) => end > logStart), absent };
 }
 

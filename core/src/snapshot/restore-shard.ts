@@ -25,7 +25,7 @@ import { replaySegment, sealedRow, stateAfterGap } from '../shard/write/recovery
 import { ArchivedParts } from './archived-parts.ts';
 import type { SnapshotFolder } from './folder.ts';
 import { type SavedSegment, snapshotDamagedError } from './format.ts';
-import type { PlannedShard, RestoreArchives } from './restore-archives.ts';
+import type { PartSources, PlannedShard } from './restore-archives.ts';
 import type { Part } from './restore-plan.ts';
 
 /** Returns a replacement for the value of a key's newest record, or undefined to keep it. */
@@ -33,7 +33,9 @@ export type Amend = (key: string, value: Uint8Array) => Uint8Array | undefined;
 
 export interface RestoreShardOptions {
   readonly folder: SnapshotFolder;
-  readonly archives: RestoreArchives;
+  readonly archives: PartSources;
+  /** No coordinator will end the transactions that are open at the cut. */
+  readonly abortsOpen?: boolean;
   /** Continues above all offsets that the old cluster may have assigned. */
   readonly skipsOffsets: boolean;
   readonly topic: Topic;
@@ -45,8 +47,8 @@ export interface RestoreShardOptions {
   readonly skips: Skips;
   readonly random: Random;
   readonly signal: AbortSignal;
-  readonly amend: Amend | undefined;
-  readonly drops: ((key: string) => boolean) | undefined;
+  readonly amend?: Amend | undefined;
+  readonly drops?: ((key: string) => boolean) | undefined;
   /** The target for a segment that was stored on `instance`. */
   engineFor(instance: string): EngineInstance;
   restored(bytes: number): void;
@@ -58,7 +60,7 @@ export async function restoreShard(plan: PlannedShard, options: RestoreShardOpti
   const chain = new Chain(options, Math.min(bounds.logStart, parts[0]?.base ?? bounds.logStart));
   const archived = new ArchivedParts(plan, options.archives, options.signal, options.now - options.elapsedMs);
   // the coordinators may have ended the transactions that are open in a stale shard, so nobody would end them again
-  const skipped = bounds.staleSince === undefined && ({ skipped: true } as const);
+  const skipped = bounds.staleSince === undefined && !options.abortsOpen && ({ skipped: true } as const);
   const fillTo = (end: number, like: Part): void => {
     const { skipped: _, outcomes: __, ...gap } = like;
     if (chain.end < Math.min(end, bounds.end))
@@ -219,10 +221,13 @@ class Chain {
   }
 
   async #stateAfter(segment: ArchivedSegment): Promise<ShardState> {
-    const { id, base: from, end, place, reset } = segment;
+    const { id, base: from, end, reset } = segment;
     const { archives, now } = this.#options;
-    const opened = archives.tierOf(segment).reader.openReader(place);
-    const { state } = await withReader(opened, (reader) => replaySegment(reader, id, { from, end }, now));
+    const { endState } = this.rows.find((row) => row.id === id) ?? {};
+    if (endState !== undefined) return ShardState.decode(Buffer.from(endState, 'base64'), id);
+    const { state } = await withReader(archives.open(segment), (reader) =>
+      replaySegment(reader, id, { from, end }, now),
+    );
     return reset === undefined ? state : resetState(state, reset);
   }
 

@@ -19,10 +19,11 @@ import { liveKey, liveSegments, segmentIdPrefix } from '../chain/chain.ts';
 import { readChain } from '../chain/read-chains.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import type { Meta } from '../meta/port.ts';
+import { type Put, putAll } from '../meta/put-all.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { restoredMirror } from '../mirror/restored.ts';
 import { type Skips, skipsFor } from '../recovery/skips.ts';
-import { type Put, putAll, skipIds, writeChain } from '../recovery/write-plan.ts';
+import { skipIds, writeChain } from '../recovery/write-plan.ts';
 import { collect } from '../runtime/async/collect.ts';
 import { RobustError, StorageError } from '../runtime/errors.ts';
 import type { Clock, Random } from '../runtime/world.ts';
@@ -37,7 +38,7 @@ import { forEachConcurrently } from './jobs.ts';
 import { isSavedRow } from './meta-rows.ts';
 import { nextOrigin } from './origin.ts';
 import { originRow } from './origin-row.ts';
-import { type Continuation, type PlannedShard, RestoreArchives } from './restore-archives.ts';
+import { type Continuation, RestoreArchives } from './restore-archives.ts';
 import type { Unrestored } from './restore-plan.ts';
 import { type Amend, restoreShard } from './restore-shard.ts';
 import { durableEngine, restoredOverrides } from './restored-settings.ts';
@@ -45,7 +46,7 @@ import { withPin } from './scheduled/pins.ts';
 import { restoredTableRows, type TableRestore } from './table-rows.ts';
 
 /** Segment ids are never reused, so each attempt gets its own range of this size in each shard. */
-const SEQS_PER_ATTEMPT = 10 ** 6;
+export const SEQS_PER_ATTEMPT: number = 10 ** 6;
 /** The internal topics whose offsets clients see. Those of `__later` are in the ids of delayed messages. */
 const WITH_VISIBLE_OFFSETS: readonly string[] = ['__later', PRESENCE_TOPIC];
 export const CLOCK_SKEW_MS = 2000;
@@ -241,7 +242,7 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
     }
     return done;
   }
-  if (tries > 0) await deletePartialTopic(id, plans, parts);
+  if (tries > 0) await deletePartialTopic(id, parts);
   const engineFor = (instance: string): EngineInstance => {
     const found = engines.get(durableEngine(isArchiveTier(topic.settings, instance) ? instance : engine, engines));
     if (found === undefined) throw new Error(`no engine for ${name}`);
@@ -287,18 +288,13 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
 }
 
 /** Deletes what an earlier attempt left of a topic. */
-async function deletePartialTopic(
-  topicId: string,
-  plans: readonly PlannedShard[],
-  { meta, engines, random }: RestoreContext,
-): Promise<void> {
+async function deletePartialTopic(topicId: string, { meta, engines, random, archives }: RestoreContext): Promise<void> {
   for await (const { key } of rowsOf(meta, `chain/${topicId}/`))
     await meta.commit({ id: random.uuid(), deletes: [key] });
   const prefix = segmentIdPrefix(topicId);
-  const archived = new Set(plans.flatMap(({ listed }) => [...listed.segments, ...listed.replaced].map(({ id }) => id)));
   for (const { engine } of engines.values())
     for (let ids = await engine.list({ prefix, limit: PAGE_SIZE }); ids.length > 0; ) {
-      for (const id of ids) if (!archived.has(id)) await engine.delete(id);
+      for (const id of ids) if (!archives.ids.has(id)) await engine.delete(id);
       ids = await engine.list({ prefix, after: ids.at(-1) ?? '', limit: PAGE_SIZE });
     }
 }

@@ -40,8 +40,8 @@ export function restoredOverrides(topic: SavedTopic, policy: TopicPolicy, engine
  * A memory engine would lose the records when the restore ends. They are restored to disk instead, and only new records
  * go to memory.
  */
-export function durableEngine(name: string, engines: Engines): string {
-  return engines.get(name)?.capabilities.durability === 'none' ? internalEngine(engines, name) : name;
+export function durableEngine(name: string, engines: Engines, isCluster = false): string {
+  return engines.get(name)?.capabilities.durability === 'none' ? internalEngine(engines, name, isCluster) : name;
 }
 
 /** A table whose store is not configured is turned off, because retention would wait for it forever. */

@@ -18,6 +18,7 @@ import type { ShardLog } from '../shard/log.ts';
 import { relievePressure } from '../shard/upkeep/pressure.ts';
 import { upkeep } from '../shard/upkeep/upkeep.ts';
 import { DeletedTopics } from '../topics/deleted-topics.ts';
+import type { KeptSegments } from '../topics/kept-segments.ts';
 import { ScanSchedule } from '../topics/scan-schedule.ts';
 import { followSegmentConfigs } from '../topics/segment-configs.ts';
 import type { TopicTable } from '../topics/table.ts';
@@ -44,6 +45,7 @@ export interface BackgroundOptions {
   readonly environment: ShardEnvironment;
   readonly table: TopicTable;
   readonly manifests: Manifests;
+  readonly kept: KeptSegments;
   /** The logs of all open shards. */
   logs(): Iterable<ShardLog>;
   isOpen(topicId: string, index: number): boolean;
@@ -95,6 +97,7 @@ export class Background {
     this.#erasure = new ErasureChecks(environment, () => {
       this.scans.addAll();
       this.run('scan');
+      options.kept.changed();
     });
     this.rounds = new Rounds(environment, this.#stopping.signal);
     this.#upkeeps = new Lanes({ name: 'upkeep', atOnce: 1, clock, logger });
@@ -172,6 +175,7 @@ export class Background {
   async stop(): Promise<void> {
     this.#stopping.abort();
     this.#erasure.stop();
+    this.#options.kept.stop();
     await Promise.all([...this.loops, this.#engines.lanes, ...this.#lanes].map((work) => work.stop()));
   }
 
@@ -274,6 +278,7 @@ export class Background {
     });
     await this.#deletedTopics.sweep(this.#stopping.signal);
     await this.#planDrops();
+    this.#options.kept.runIfDue();
   }
 
   async #planEngines(): Promise<void> {

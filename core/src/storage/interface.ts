@@ -6,8 +6,9 @@ import type { EngineInstance } from '../engine/instance.ts';
 import type { StorageStatus } from '../engine/status.ts';
 import type { EngineErasure } from '../engine.ts';
 import type { Peer } from '../membership/peer.ts';
-import type { Holds } from '../settings/hold.ts';
+import type { DeleteOptions, Holds } from '../settings/hold.ts';
 import type { TopicPolicy, TopicRule } from '../settings/policy.ts';
+import type { ShardEnvironment } from '../shard/environment.ts';
 import type { Appended } from '../shard/options.ts';
 import type { LayoutQuery, LayoutReport } from './layout/report.ts';
 import type { PauseRequest, PauseResponse } from './snapshot-pause.ts';
@@ -76,6 +77,9 @@ export interface Storage extends StorageAdapter, Peer {
 /** The storage as this repository's packages hold it. It has no optional members, and may change in any release. */
 export interface InternalStorage extends Required<Storage> {
   readonly holds: Holds;
+  /** For the parts of core that write chains themselves. */
+  readonly environment: ShardEnvironment;
+  deleteTopic(name: string, options?: DeleteOptions): Promise<void>;
   /** Also publishes the topics of this node's MQTT broker, each with the shards that its mappings ask for, or 0. */
   announce(listeners: readonly Listener[], mappedTopics?: ReadonlyMap<string, number>): Promise<void>;
   /** What a node has announced for the topic. */

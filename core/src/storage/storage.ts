@@ -52,7 +52,7 @@ import { type DeleteOptions, Holds } from '../settings/hold.ts';
 import type { TopicPolicy, TopicRule } from '../settings/policy.ts';
 import { ruleOf } from '../settings/settings.ts';
 import { instancesOf, maxBatchBytesOf } from '../settings/tiers.ts';
-import { instanceOf } from '../shard/environment.ts';
+import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
 import type { LogEnvironment } from '../shard/log-parts.ts';
 import type { Appended, StorageOptions } from '../shard/options.ts';
@@ -65,6 +65,7 @@ import { erasureDelayMs } from '../shard/write/segment-age.ts';
 import { LossAcceptance } from '../topics/accept-losses.ts';
 import { TopicChanges, unknownTopic } from '../topics/changes.ts';
 import { droppedBytes } from '../topics/dropped-segments.ts';
+import { KeptSegments } from '../topics/kept-segments.ts';
 import { withEngines } from '../topics/policy-risks.ts';
 import { ProducerIds } from '../topics/producer-ids.ts';
 import { shardLimitWarnings } from '../topics/shard-limit.ts';
@@ -165,7 +166,11 @@ class NodeStorage implements InternalStorage {
     const pins = this.services.set(Pins, this.#environment.pins);
     this.#pause.register(pins, clock);
     pins.inShards.set('unlisted copy', UNLISTED_COPY_PIN);
-    pins.inStores.set('manifest', (segment) => !this.#manifests.mayDelete(segment) && "the archive's next manifest");
+    const isListed = (segment: { readonly instance: string; readonly id: string }) =>
+      !this.#manifests.mayDelete(segment);
+    const kept = this.services.set(KeptSegments, new KeptSegments(this.#environment, isListed));
+    // a manifest may list a segment with references for another topic, and a chain that drops it does not delete it
+    pins.inStores.set('manifest', (one) => !kept.ids.has(one.id) && isListed(one) && "the archive's next manifest");
     pins.inStores.set('lease', ({ instance }) => this.#isSpared(instance, options) && "the store's previous owner");
     this.holds = this.services.set(Holds, this.#environment.holds);
     this.services.set(AppendFences, this.#environment.fences);
@@ -187,6 +192,7 @@ class NodeStorage implements InternalStorage {
       wake: (instance) => this.#background.runManifests(instance),
       committed: async (topic, index) => (await this.shard(topic, index).offsets()).committed,
       released: () => this.#background.run('engines'),
+      referencesChanged: () => kept.changed(),
       pause: () => sleep(this.#environment, 1000),
     });
     this.services.set(RestoreChecks, this.#manifests.checks);
@@ -198,6 +204,7 @@ class NodeStorage implements InternalStorage {
       environment: this.#environment,
       table: this.#table,
       manifests: this.#manifests,
+      kept,
       logs: () => this.#shards.logs(),
       isOpen: (id, index) => this.#shards.isInUse(id, index) && this.#shards.log(id, index)?.phase !== 'loading',
       log: (topic, index) => this.#shards.shard(topic, index).log,
@@ -212,6 +219,10 @@ class NodeStorage implements InternalStorage {
       applyPolicy: (policy) => this.#policies.apply(policy),
     });
     registerStorageGauges({ ...parts, loops: this.#background.loops });
+  }
+
+  get environment(): ShardEnvironment {
+    return this.#environment;
   }
 
   get cluster(): ClusterOperator | undefined {
@@ -317,7 +328,7 @@ class NodeStorage implements InternalStorage {
     const remove = async (): Promise<void> => {
       // during the wait, another request may have deleted the topic and a new one may have taken its name
       if (this.topic(name)?.id !== topic.id) throw unknownTopic(name);
-      await this.#changes.delete(name);
+      await this.#changes.delete(name, options?.erase);
       await this.#manifests.waitUntilListed(topic);
       this.#background.runFor('upkeep', topic.id);
     };

@@ -16,11 +16,21 @@ import {
 } from '../settings/internal.ts';
 import { mergeOverrides, resolveSettings } from '../settings/settings.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
+import { ERASE_ANNOTATION } from './deleted-topics.ts';
 import { checkMirrorChanges, checkMirrorEngines } from './mirrored/refusal.ts';
 import { rememberCompaction } from './mirrored/settings.ts';
 import type { MirrorRow, TopicMirror } from './mirrored/state.ts';
 import { checkShardLimit } from './shard-limit.ts';
-import { deletingKey, retiredKey, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
+import {
+  deletingKey,
+  restoringKey,
+  retiredKey,
+  type TopicRow,
+  type TopicTable,
+  topicCodec,
+  topicKey,
+  topicOf,
+} from './table.ts';
 import { checkInternalCleanup, checkRequest, checkShards, checkTopicName, weakerStorage } from './validate.ts';
 
 /** How often a change is tried while other nodes change the same row. */
@@ -142,13 +152,16 @@ export class TopicChanges {
     for (const owner of this.#environment.holds.owners()) await owner.beforeCreate(name);
     const result = await this.#environment.meta.commit({
       id: this.#environment.random.uuid(),
-      guards: absent.map((other) => ({ key: topicKey(other), revision: 0 })),
+      guards: [...absent.map(topicKey), restoringKey(name)].map((key) => ({ key, revision: 0 })),
       puts: [
         { key: topicKey(name), value: topicCodec.encode(row) },
         { key: liveKey(row.id), value: new Uint8Array(0) },
       ],
     });
     if (result.ok) return this.#table.put(row, result.revision);
+    // clients retry a missing topic, so they find it once it is restored
+    if (result.key === restoringKey(name))
+      throw new StorageError('TOPIC_UNKNOWN', `topic ${name} is being restored`, { hint: 'Wait for the restore' });
     // the caller may want to use the topic, and the watch may not have delivered it yet
     await this.#load(name);
     throw new StorageError('TOPIC_EXISTS', `topic ${name} exists already`);
@@ -286,12 +299,14 @@ export class TopicChanges {
     return this.#table.put(row, result.revision);
   }
 
-  async delete(name: string): Promise<void> {
+  /** @param erases keeps no segment for backups */
+  async delete(name: string, erases = false): Promise<void> {
     const known = this.#table.get(name);
     if (known === undefined) throw unknownTopic(name);
     if (known.topic.internal && !isHeldTopic(name))
       throw new StorageError('TOPIC_INVALID', `brokers keep their state in ${name}: it cannot be deleted`);
-    const { row } = known;
+    const marks = erases ? { annotations: { [ERASE_ANNOTATION]: 'true' } } : {};
+    const row = { ...known.row, overrides: mergeOverrides(known.row.overrides, marks) };
     const keys = [deletingKey(row.id), ...(row.promoted ? [retiredKey(name)] : [])];
     const result = await this.#environment.meta.commit({
       id: this.#environment.random.uuid(),

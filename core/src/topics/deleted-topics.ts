@@ -13,10 +13,14 @@ import type { ShardEnvironment } from '../shard/environment.ts';
 import { deleteSegment } from '../shard/upkeep/deletion.ts';
 import { delegateDeletion, delegateTopicDeletion } from '../shard/upkeep/drops.ts';
 import { deleteWithPrefix, emptyPrefixes } from '../shard/upkeep/empty-prefixes.ts';
+import { keep } from '../shard/upkeep/keep.ts';
 import { deletingKey, type TopicRow } from './table.ts';
 
 /** Kept small, because the commit that deletes a page of rows may also write one new row for each. */
 const PAGE_SIZE = 50;
+
+/** Marks a deleted topic whose segments are not kept for backups. */
+export const ERASE_ANNOTATION = 'robust.erase';
 
 type Puts = NonNullable<MetaMutation['puts']>;
 
@@ -84,7 +88,7 @@ export class DeletedTopics {
     const instances = await instancesOf(environment, id);
     for (const name of instances)
       this.lanes.add(name, `${name} ${id}`, async (progress) => {
-        if (await deleteSegments(environment, id, name, progress)) this.#sweepAgain(id);
+        if (await deleteSegments(environment, topic, name, progress)) this.#sweepAgain(id);
       });
     if (instances.size > 0) return;
     await removeShardRows(environment, id);
@@ -141,14 +145,18 @@ async function instancesOf({ meta }: ShardEnvironment, topicId: string): Promise
 /** @returns whether the topic has no segment left on the instance */
 async function deleteSegments(
   environment: ShardEnvironment,
-  topicId: string,
+  topic: TopicRow,
   instance: string,
   progress: () => void,
 ): Promise<boolean> {
   let isAllDeleted = true;
-  for (const prefix of segmentPrefixes(topicId))
+  for (const prefix of segmentPrefixes(topic.id))
     for await (const { entries } of pagesOf(environment.meta, { prefix, limit: PAGE_SIZE })) {
       if (environment.signal.aborted) return false;
+      // only a chain's rows are SEALED, and the others are ignored
+      const rows = entries.map((entry) => [segmentIn(entry) as SegmentRow, Number(entry.key.split('/')[2])] as const);
+      const own = new Map(rows.filter(([row]) => row.instance === instance));
+      if (topic.overrides.annotations?.[ERASE_ANNOTATION] === undefined) await keep(environment, topic, own);
       const done: string[] = [];
       const left: Puts[number][] = [];
       for (const entry of entries) {

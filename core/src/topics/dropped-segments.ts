@@ -3,6 +3,7 @@
  * manifest lists them, and so for as long as their store is down.
  */
 import { segmentCodec } from '../chain/chain.ts';
+import { keptOnly, readReferences } from '../chain/references.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { dropCodec } from '../shard/upkeep/drops.ts';
@@ -31,6 +32,9 @@ export async function droppedSegments(meta: Meta, instance: string): Promise<Dro
     const drop = dropCodec.decode(value, key);
     if ('instance' in drop && drop.instance === instance) found.push({ key, bytes: drop.bytes ?? 0 });
   }
+  const references = (await readReferences(meta)).filter(({ reference }) => reference.row.instance === instance);
+  const kept = keptOnly(references);
+  for (const one of references) found.push({ key: one.key, bytes: kept.has(one) ? one.reference.row.bytes : 0 });
   return found;
 }
 

@@ -46,6 +46,11 @@ export function deletingKey(id: string): string {
   return `deleting/${id}`;
 }
 
+/** Reserves the name for a running restore. */
+export function restoringKey(name: string): string {
+  return `cluster/topic-restores/running/${name}`;
+}
+
 export function retiredKey(name: string): string {
   return `retired/${name}`;
 }

@@ -23,6 +23,8 @@ export const SESSIONS: string = '/api/v1/sessions';
 export const MAX_DELETED_SESSIONS = 100;
 export const SNAPSHOTS: string = '/api/v1/snapshots';
 export const TOPICS: string = '/api/v1/topics';
+export const TOPIC_RESTORES: string = '/api/v1/topic-restores';
+export const DELETED_TOPICS: string = '/api/v1/deleted-topics';
 export const TOPIC_SETTINGS: string = '/api/v1/topic-settings';
 export const USAGE: string = '/api/v1/usage';
 

@@ -123,6 +123,10 @@ const REGISTERED: readonly Registration[] = [
     errors: () => import('./snapshots/errors-explained.ts'),
   },
   {
+    node: () => import('./undo/undo-routes.ts').then((m) => m.feature),
+    commands: [[['topic restore'], () => import('./undo/cli/restore.ts').then((m) => [m.topicRestore])]],
+  },
+  {
     node: () => import('./records/record-routes.ts').then((m) => m.feature),
     commands: [
       [['pub'], () => import('./records/cli/pub.ts').then((m) => [m.pub])],

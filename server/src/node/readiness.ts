@@ -35,6 +35,8 @@ export interface BackupStatus {
   readonly lossMs?: number;
   /** Whether scheduled snapshots need attention. */
   readonly isAtRisk: boolean;
+  /** Deleted records that stores keep for scheduled snapshots, if any. */
+  readonly keptBytes?: number;
   /** The answer in words. It names no topic and no error of a store. */
   readonly detail: string;
 }

@@ -10,6 +10,7 @@ import {
   type Logger,
   type Meta,
   type Random,
+  type RowCodec,
   rowCodec,
   StorageError,
 } from '@robustmq/core';
@@ -49,7 +50,7 @@ const PREFIX = 'schema/';
 const HEAD = 'head';
 const CATCH_UP_TIMEOUT_MS = 10_000;
 
-const codec = rowCodec<Row>('Y', 1, (json) => {
+export const ROW_CODEC: RowCodec<Row> = rowCodec<Row>('Y', 1, (json) => {
   if (!('head' in json || 'schema' in json || 'subject' in json)) throw new Error('a field is missing');
   return json as unknown as Row; // checked before it was written
 });
@@ -81,7 +82,7 @@ export class SchemaStore {
     store.#rows = await store.#headRow.follow({
       ...options,
       prefix: PREFIX,
-      codec,
+      codec: ROW_CODEC,
       took: (key, known) => store.#index(key, known?.row),
     });
     store.#names = [...store.#subjects.keys()].sort();
@@ -164,7 +165,7 @@ export class SchemaStore {
     const result = await this.#options.meta.commit({
       id: this.#options.random.uuid(),
       guards: [{ key: PREFIX + HEAD, revision }],
-      puts: [...rows].flatMap(([key, row]) => (row ? { key: PREFIX + key, value: codec.encode(row) } : [])),
+      puts: [...rows].flatMap(([key, row]) => (row ? { key: PREFIX + key, value: ROW_CODEC.encode(row) } : [])),
       deletes: [...rows].flatMap(([key, row]) => (row ? [] : PREFIX + key)),
     });
     if (!result.ok) return false;

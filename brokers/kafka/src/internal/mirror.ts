@@ -1,5 +1,6 @@
-/** The mirror, which the server loads only if it is used. It is not public API, and may change in any release. */
+/** The mirror and its way to store positions, which the server loads only if they are used. Not public API. */
 
+export { isPositionIn, restorePositions } from '../groups/restored-positions.ts';
 export type { Answer, Finding } from '../mirror/findings.ts';
 export { type MirrorOptions, openMirror } from '../mirror/mirror.ts';
 export type {

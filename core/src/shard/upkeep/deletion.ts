@@ -1,5 +1,6 @@
 /** Deletes the segments that have left their chain, once no pin keeps them. */
 import { headKey, type SegmentRow } from '../../chain/chain.ts';
+import { readReferences } from '../../chain/references.ts';
 import { Pace } from '../../runtime/async/pace.ts';
 import { isStorageError } from '../../runtime/errors.ts';
 import type { ShardEnvironment } from '../environment.ts';
@@ -12,14 +13,19 @@ import { pinsOn, storePinsOn, type Unlinked } from './pinned.ts';
 const MAX_DELETED = 50;
 const DELETES_AT_ONCE = 8;
 
-/** The only function that deletes a segment which a chain has listed. @returns whether the segment is gone */
+/**
+ * The only function that deletes a segment which a chain has listed.
+ * @returns whether the segment is gone, or is left to its other users
+ */
 export async function deleteSegment(
   environment: ShardEnvironment,
   segment: Unlinked & { readonly incarnation?: string | undefined; readonly state?: string },
+  isLastUser = false,
 ): Promise<boolean> {
   const { engine } = environment.engines.get(segment.instance) ?? {};
   if (engine === undefined) return false; // its row stays until the instance is configured again
   if (engine.incarnation !== (segment.incarnation ?? engine.incarnation)) return true;
+  if (engine.shelf && !isLastUser && (await readReferences(environment.meta, segment.id)).length > 0) return true;
   if (storePinsOn(environment, segment).length > 0) return false;
   try {
     environment.readers.drop(segment.id);

@@ -1,3 +1,4 @@
+import { readReferences } from '../../chain/references.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
 import type { SegmentId, StorageEngine } from '../../engine.ts';
 import { isStorageError } from '../../runtime/errors.ts';
@@ -39,14 +40,17 @@ async function emptyPrefixesOn(engine: Pick<StorageEngine, 'list'>, prefixes: re
 
 /** Deletes the segments that a deleted topic has left on an instance. @returns whether none is left */
 export async function deleteWithPrefix(
-  { counters, logger }: ShardEnvironment,
+  { counters, logger, meta }: ShardEnvironment,
   { name, engine }: EngineInstance,
   prefix: string,
 ): Promise<boolean> {
   try {
     for (let ids = await engine.list({ prefix, limit: PAGE_SIZE }); ids.length > 0; ) {
-      for (const id of ids) await engine.delete(id);
-      counters.deletedSegments.value += ids.length;
+      for (const id of ids) {
+        if (engine.shelf && (await readReferences(meta, id)).length > 0) continue;
+        await engine.delete(id);
+        counters.deletedSegments.value++;
+      }
       ids = await engine.list({ prefix, limit: PAGE_SIZE, after: ids.at(-1) ?? '' });
     }
     return true;

@@ -6,6 +6,7 @@ import { StorageError } from '../../runtime/errors.ts';
 import type { LogView } from '../log-view.ts';
 import { isPinned, type Pin } from '../pins.ts';
 import { deleteSegment, sweepDeleting } from './deletion.ts';
+import { keepInLog } from './keep.ts';
 import { isSpareCopy } from './moved-segments.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
 import { pinsOn, rowsPastRetention } from './pinned.ts';
@@ -24,6 +25,8 @@ export async function trimTo(log: LogView, before: number): Promise<number> {
     });
   if (before <= log.logStart) return log.logStart;
   await log.own();
+  // a copy is trimmed as its source expires
+  if (!log.origin.isCopy) await keepInLog(log, visible(log, before));
   const gone = log.rows.filter((row) => row.end <= before);
   for (let at = 0; at < gone.length || at === 0; at += MAX_ROWS) {
     const piece = gone.slice(at, at + MAX_ROWS);
@@ -54,6 +57,7 @@ export async function applyRetention(log: LogView): Promise<void> {
   if (last === undefined) return;
   if (last.end > log.logStart || expired.length > 1 || !isPinned(pinsOn(log, 'unlink'), last)) {
     await log.own();
+    await keepInLog(log, visible(log, last.end));
     await dropRows(log, expired, Math.max(log.logStart, last.end), environment.tuning.deleteGraceMs);
   }
   // its row has the producer state, from which erasure.ts makes a segment once the store has space
@@ -92,6 +96,11 @@ export async function dropLocalCopy(log: LogView, instance: string): Promise<boo
   if (copy === undefined) return false;
   await sweepDeleting(log, { instance, unwanted: copy });
   return true;
+}
+
+/** The rows that have records between the log start and `end`. */
+function visible({ rows, logStart }: LogView, end: number): SegmentRow[] {
+  return rows.filter((row) => row.base < end && row.end > logStart);
 }
 
 /** Advances the log start and removes the rows below it from the chain, except those with a pin. */

@@ -59,6 +59,8 @@ export class Inventory {
   #marked = new Set<string>();
   #toVerify: string[] = [];
   #pinned: readonly string[] = [];
+  /** Those of the newest snapshot. */
+  #spared: readonly number[] = [];
   #expiredPins: readonly string[] = [];
   /** Untracked snapshots follow this time, and may need any file that is in use then or later. */
   #trackedUntil = Number.POSITIVE_INFINITY;
@@ -74,8 +76,9 @@ export class Inventory {
     return this.damaged.size + this.#damagedManifests.size;
   }
 
-  add({ name, takenAt, scheduled = 0 }: SnapshotManifest, files: Iterable<string>): void {
+  add({ name, takenAt, scheduled = 0, spared = [] }: SnapshotManifest, files: Iterable<string>): void {
     this.#snapshots.set(name, takenAt);
+    if (scheduled >= this.sequence) this.#spared = spared;
     this.sequence = Math.max(this.sequence, scheduled);
     for (const file of files) {
       const use = this.#files.get(file) ?? { first: takenAt, last: takenAt };
@@ -200,6 +203,7 @@ export class Inventory {
     const kept = new Set([
       ...[all, intact].flatMap((names) => timesToKeep(timesOf(names), now, keepMs)),
       ...timesOf(this.#pinned),
+      ...this.#spared.filter((time) => now - time <= keepMs),
       // an older snapshot may be the last good one
       ...timesOf(newest !== undefined && intact.includes(newest.name) ? [newest.name] : all),
     ]);
@@ -250,7 +254,7 @@ export class Inventory {
     this.#expiredPins = pins.flatMap(({ file, isExpired }) => (isExpired ? file : []));
     const all = names.filter((name) => SCHEDULED_NAME.test(name)).sort();
     const times = all.map((name) => timeOfName(name) || 0);
-    const kept = new Set([...timesToKeep(times, deletionTime(clock), keepMs), times.at(-1)]);
+    const kept = new Set([...timesToKeep(times, deletionTime(clock), keepMs), ...this.#spared, times.at(-1)]);
     const expired = all.filter((name, at) => !kept.has(times[at]) && !this.#pinned.includes(name));
     const untracked = new Set(expired.slice(MAX_EXPIRED));
     this.#trackedUntil = untracked.size > 0 ? timeOfName(expired[MAX_EXPIRED - 1] ?? '') || 0 : Infinity;

@@ -1,5 +1,5 @@
 /** Decides which records a scheduled snapshot leaves to an archive. */
-import type { Topic } from '../../adapter.ts';
+import type { Topic, TopicSettings } from '../../adapter.ts';
 import { manifestKey, manifestRowCodec } from '../../archive/manifest-row.ts';
 import { sleep } from '../../runtime/async/sleep.ts';
 import { getTopicHold } from '../../settings/hold.ts';
@@ -16,6 +16,12 @@ export function isAlwaysCopied(topic: Topic): boolean {
   const hold = getTopicHold(topic);
   const isQueue = hold !== undefined && hold.retention === undefined;
   return isCompacted(topic) || topic.internal || isQueue || PURGED_BY_STREAMS.test(topic.name);
+}
+
+/** By id, with their retention: the topics of which a snapshot may leave records to a store. */
+export function leftOutTopics({ storage }: LiveCluster): Map<string, TopicSettings['retention']> {
+  const topics = [...storage.topics()].filter((topic) => storage.isArchived?.(topic) && !isAlwaysCopied(topic));
+  return new Map(topics.map(({ id, settings }) => [id, settings.retention]));
 }
 
 /**

@@ -6,6 +6,7 @@
  * The commit to Meta fails if another node has taken the schedule over, so only one node ever prunes.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { readKeep, recordBackedUp } from '../../chain/backed-up.ts';
 import type { BlobStore } from '../../engine.ts';
 import { sleep } from '../../runtime/async/sleep.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
@@ -24,6 +25,7 @@ import { pruneSnapshots } from '../prune.ts';
 import { readTableRows, usesTableDirectory } from '../table-rows.ts';
 import { clusterFields, type TakeOptions } from '../take.ts';
 import { leavingPin } from './leaving-pin.ts';
+import { leftOutTopics } from './left-out.ts';
 import { DAILY_LEVEL } from './merge.ts';
 import { Neighbors } from './neighbors.ts';
 import { readPin } from './pins.ts';
@@ -36,10 +38,14 @@ const MAX_FAILURES = 5;
 /** In failures. A new series reads all manifests again. */
 const ABANDON_AFTER = 40;
 const MAX_NAMED = 20;
+const NOW_KEPT =
+  'stores now keep deleted records for snapshots.keep, beyond storage.eraseWithinMs. To prevent that, set snapshots.keepDeleted to false';
 
 export interface ScheduleOptions extends SeriesOptions, Pick<TakeOptions, 'cluster' | 'server'> {
   readonly node: number;
   readonly logger: Logger;
+  /** False: stores do not keep deleted records for the snapshots. */
+  readonly keepsDeleted?: boolean;
   engines(): Promise<Pick<TakeOptions, 'addedEngines' | 'archives'>>;
   withStore(run: (store: BlobStore) => Promise<void>): Promise<void>;
   /** Asks another node for its {@link SnapshotSchedule.isWorking}. */
@@ -116,6 +122,7 @@ export class SnapshotSchedule {
     else if (this.#series === undefined) await this.#record({});
     this.#dueAt = clock.monotonic() + everyMs;
     try {
+      await this.#recordKeep();
       await this.#options.withStore((store) => this.#takeNext(new SnapshotFolder(store, this.#options.cluster)));
     } catch (error) {
       if (signal.aborted) return;
@@ -127,6 +134,16 @@ export class SnapshotSchedule {
     } finally {
       this.#folder = undefined;
     }
+  }
+
+  /** Precedes each snapshot, so that the stores keep what it leaves to them. */
+  async #recordKeep(): Promise<void> {
+    const { meta, clock, logger, everyMs, keepsDeleted = true, copiesArchives } = this.#options;
+    const keepMs = keepsDeleted ? Math.max(this.#options.keepMs, 2 * everyMs) : 0;
+    const topics = keepsDeleted && !copiesArchives ? leftOutTopics(this.#options) : new Map();
+    if (topics.size > 0 && !(await readKeep(meta))?.keepMs) logger.warn({ keepMs }, NOW_KEPT);
+    const times = { triedAt: Math.floor(clock.wall()), newestAt: this.row?.newest?.takenAt ?? 0 };
+    await recordBackedUp(this.#options, { keepMs, ...times }, topics);
   }
 
   /** A full store may be full of the unfinished snapshot, so that is given up. */
@@ -173,13 +190,15 @@ export class SnapshotSchedule {
     series.previous = taken.manifest;
     this.#failures = 0;
     if (!(await this.#mayWrite(folder.store))) return;
-    const error = await series
-      .maintain(folder, taken, names)
-      .then(() => (series.inventory.refusal === undefined ? this.#pruneReplaced(folder.store, taken) : undefined))
-      .catch((cause: unknown) => `old snapshots cannot be verified or pruned: ${errorMessage(cause)}`);
+    const error = await series.maintain(folder, taken, names).then(
+      () => undefined,
+      (cause: unknown) => `old snapshots cannot be verified: ${errorMessage(cause)}`,
+    );
+    const { damagedFiles, refusal } = series.inventory;
+    const unpruned =
+      refusal ?? (error ? undefined : await this.#pruneReplaced(folder.store, taken).catch(errorMessage));
     if (this.#options.signal.aborted) return;
     if (hasDamage() && !newest.isDamaged) this.#dueAt = 0;
-    const { damagedFiles, refusal: unpruned } = series.inventory;
     if (unpruned !== undefined && this.row?.unpruned === undefined)
       this.#options.logger.warn({ why: unpruned }, 'expired snapshots cannot be deleted');
     if (

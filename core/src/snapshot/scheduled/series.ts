@@ -24,6 +24,7 @@ import { type CheckStore, isShared, levelOf, PackWriter } from './packs.ts';
 import { Pages } from './pages.ts';
 import type { StaleShard } from './row.ts';
 import { loadCopies, ShardCopier, type ShardCopies } from './saved-shards.ts';
+import { type Contents, contentsOf, sparedTimes } from './spared.ts';
 
 const MAX_CUTS = 3;
 const BETWEEN_CUTS_MS = 500;
@@ -47,6 +48,7 @@ export interface Taken {
   readonly files: ReadonlyMap<string, number>;
   /** Packs below this level are due for a merge. */
   readonly level: number;
+  readonly contents: Contents;
 }
 
 type ClusterFields = Pick<SnapshotManifest, 'cluster' | 'server' | 'archives' | 'origin'>;
@@ -71,6 +73,7 @@ export class Series {
   #copies: ShardCopies = new Map();
   /** Of the previous snapshot. */
   #files: Taken['files'] = new Map();
+  #contents: Contents = new Map();
   #newBytes = 0;
   /** The time of the snapshot after which the packs were last listed. */
   #listedAt = Number.NEGATIVE_INFINITY;
@@ -93,6 +96,7 @@ export class Series {
   async continueFrom(folder: SnapshotFolder, name: string): Promise<void> {
     const manifest = await folder.manifest(name);
     this.#copies = await loadCopies(folder, manifest);
+    this.#contents = contentsOf(await collect(folder.topics(manifest)), this.#copies);
     this.previous = manifest;
   }
 
@@ -118,14 +122,16 @@ export class Series {
       await sleep(this.#options, BETWEEN_CUTS_MS);
       copied = await this.#cutAndCopy(copier);
     }
-    const { stale, files, ...lists } = await this.#putLists(copied);
+    const { stale, files, contents, ...lists } = await this.#putLists(copied);
     await this.#flush();
     const { takenAt, rows } = copied;
     const counts = { newBytes: this.#newBytes, ...(stale.length > 0 && { staleShards: stale.length }) };
     const manifest = { name: `auto-${nameAt(takenAt)}`, ...fields, takenAt, scheduled, rows, ...lists, ...counts };
     this.#newBytes = 0;
     const isBlank = hasPredecessor && copied.topics.every(({ internal }) => internal);
-    return { manifest: { ...manifest, ...(isBlank && { isBlank }) }, stale, files, level };
+    const spared = sparedTimes(this.previous, [this.#contents, contents], takenAt, this.#options);
+    const marks = { ...(isBlank && { isBlank }), ...(spared.length > 0 && { spared }) };
+    return { manifest: { ...manifest, ...marks }, stale, files, level, contents };
   }
 
   /**
@@ -134,12 +140,12 @@ export class Series {
    */
   async maintain(
     folder: SnapshotFolder,
-    { manifest, files, level }: Taken,
+    { manifest, files, level, contents }: Taken,
     names?: ReadonlySet<string>,
   ): Promise<void> {
     const { clock, everyMs } = this.#options;
     const { inventory } = this;
-    this.#files = files;
+    [this.#files, this.#contents] = [files, contents];
     const isDaily = level >= DAILY_LEVEL;
     this.#merging.level = Math.max(this.#merging.level, level);
     const dropped = [...this.#sizes.keys()].filter((file) => !files.has(file) && this.#sizes.delete(file));
@@ -201,7 +207,9 @@ export class Series {
   async #putLists({
     topics,
     rows,
-  }: Copied): Promise<Pick<Taken, 'stale' | 'files'> & Pick<SnapshotManifest, 'topics' | 'topicCount' | 'bytes'>> {
+  }: Copied): Promise<
+    Pick<Taken, 'stale' | 'files' | 'contents'> & Pick<SnapshotManifest, 'topics' | 'topicCount' | 'bytes'>
+  > {
     const saved: SavedTopic[] = [];
     const stale: StaleShard[] = [];
     const files = new Map<string, number>();
@@ -245,6 +253,7 @@ export class Series {
     return {
       stale: stale.sort((a, b) => a.savedAt - b.savedAt),
       files,
+      contents: contentsOf(saved, live),
       topics: pages,
       topicCount: saved.length,
       bytes,

@@ -16,9 +16,10 @@ import {
 } from '../../chain/chain.ts';
 import { readChain } from '../../chain/read-chains.ts';
 import { metaOfInstance } from '../../guard/scoped-meta.ts';
+import type { MetaWriter } from '../../meta/put-all.ts';
 import type { ChainPlan } from '../../recovery/chain-plan.ts';
 import { skipsFor } from '../../recovery/skips.ts';
-import { type MetaWriter, writeChain } from '../../recovery/write-plan.ts';
+import { writeChain } from '../../recovery/write-plan.ts';
 import type { TopicPolicy } from '../../settings/policy.ts';
 import { instanceOf } from '../../shard/environment.ts';
 import { unlessDamaged } from '../../shard/read/readable.ts';

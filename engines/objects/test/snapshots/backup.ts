@@ -1,6 +1,6 @@
 /** Scheduled snapshots of a simulated cluster, into a store that counts its requests. */
-import { StorageError } from '@robustmq/core';
-import { newestSnapshot, SnapshotSchedule } from '@robustmq/core/internal/snapshot';
+import { StorageError, sleep } from '@robustmq/core';
+import { newestSnapshot, SnapshotSchedule, TopicRestores } from '@robustmq/core/internal/snapshot';
 import { foldersIn, restoreSnapshot, snapshotsIn } from '@robustmq/core/snapshot';
 import { readSchedule } from '../../../../core/src/snapshot/scheduled/row.ts';
 import { POLICY, type YearCluster } from '../year/cluster.ts';
@@ -11,6 +11,7 @@ export class Backup {
   readonly id: string;
   readonly files: Map<string, Uint8Array>;
   readonly #schedules = new Map();
+  readonly #restores = new Map();
   requests = 0;
   bytesPut = 0;
   /** Runs before each request, and may throw or wait. */
@@ -57,6 +58,25 @@ export class Backup {
 
   async snapshots(cluster?) {
     return await snapshotsIn(await foldersIn(this.store(), cluster));
+  }
+
+  /** A node's restores of single topics. */
+  restores(node = this.cluster.running[0]) {
+    return this.#restores.get(node.id);
+  }
+
+  /** Waits for the end of a topic's restore, and for the nodes to see its result. */
+  async ended(name: string) {
+    for (;;) {
+      const status = await this.restores().status(name);
+      await sleep(this.cluster, 500);
+      if (status.state !== 'running') return status;
+    }
+  }
+
+  restoreTopic(topic: string, options = {}, node?) {
+    const started = this.restores(node).start({ topic, ...options });
+    return this.cluster.clock.run(started.then(({ name }) => this.ended(name)));
   }
 
   /** Restores a node from copies of all stores. It takes scheduled snapshots too. */
@@ -119,5 +139,15 @@ export class Backup {
     });
     this.#schedules.set(id, schedule);
     void schedule.run();
+    const restores = new TopicRestores({
+      storage,
+      cluster: this.id,
+      mayRun: true,
+      signal: new AbortController().signal,
+      withStore: (run) => run(this.store(() => process.pass())),
+      restoreState: async () => [],
+    });
+    this.#restores.set(id, restores);
+    void restores.run();
   }
 }

@@ -3,6 +3,7 @@ import type { MemoryStatus } from '../../memory/memory-account.ts';
 import { type NodeStatus, problemText } from '../../node/readiness.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Command, EXIT, JSON_FLAG } from '../command.ts';
+import { roughSize } from '../progress.ts';
 
 export const status: Command = {
   name: 'status',
@@ -26,6 +27,9 @@ function describe(state: NodeStatus): string {
     ),
     ...(state.memory === undefined ? [] : describeMemory(state.memory)),
     ...(state.backup === undefined ? [] : [`backup     lost if every disk died now: ${state.backup.detail}`]),
+    ...(state.backup?.keptBytes
+      ? [`backup     stores keep ${roughSize(state.backup.keptBytes)} of deleted records for it`]
+      : []),
     ...state.problems.map((problem) => `PROBLEM    ${problemText(problem)}`),
     ...(state.warnings ?? []).map((warning) => `WARNING    ${problemText(warning)}`),
   ];

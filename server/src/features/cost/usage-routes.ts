@@ -1,5 +1,6 @@
 import type { EngineHealth, Topic } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
+import { KeptSegments, servicesOf } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
@@ -32,6 +33,8 @@ export interface UsageJson {
   readonly keptTables?: readonly StoredCost[];
   /** Deleted bytes that are still stored, by instance. Set if it was requested and there are any. */
   readonly deleted?: readonly StoredCost[];
+  /** The part of `deleted` that is kept for scheduled snapshots. */
+  readonly kept?: readonly StoredCost[];
   /** The newest scheduled snapshot, and the requests that the schedule makes regardless of the load. */
   readonly backup?: BackupCost | undefined;
   /** The traffic between nodes. Set in a cluster, if it was requested. */
@@ -122,7 +125,6 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext, config:
       const tables = request.query.keptTables === undefined ? [] : visibleTables(request, context);
       const kept = tables.filter(({ state, topicId }) => state === 'kept' && storage.topicById(topicId) === undefined);
       const usage = await usageOfTopics(context, page);
-      const deleted = request.query.deleted === undefined ? [] : await deletedCosts(context);
       const hasTraffic = request.query.traffic !== undefined && storage.cluster !== undefined;
       const newest = context.services.find(NodeSnapshots)?.schedule?.row?.newest;
       const warnings = priceCaveats(context.engines());
@@ -130,7 +132,7 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext, config:
         total,
         ...usage,
         ...(kept.length > 0 && { keptTables: tableCosts(context.engines(), kept) }),
-        ...(deleted.length > 0 && { deleted }),
+        ...(request.query.deleted !== undefined && (await deletedCosts(context))),
         // the first snapshot adds everything, so `newBytes` says little about a month
         backup: newest && backupCost(config, newest.bytes, 0),
         ...(hasTraffic && { traffic: await countedTraffic(context, zonePriceOf(config)) }),
@@ -205,12 +207,16 @@ function visibleTopics(
   };
 }
 
-async function deletedCosts(context: AdminContext): Promise<StoredCost[]> {
+async function deletedCosts(context: AdminContext): Promise<Pick<UsageJson, 'deleted' | 'kept'>> {
   const storage = context.storage();
   const prices = storagePrices(context.engines(), storage);
   const costs = context.engines().map(async ({ name }) => {
     const bytes = await storage.unerasedBytes(name);
     return storedCost(name, bytes ?? 0, prices);
   });
-  return (await Promise.all(costs)).filter(({ bytes }) => bytes > 0);
+  const deleted = (await Promise.all(costs)).filter(({ bytes }) => bytes > 0);
+  const kept = [...(servicesOf(storage).get(KeptSegments)?.bytes ?? [])].map(([name, bytes]) =>
+    storedCost(name, bytes, prices),
+  );
+  return { ...(deleted.length > 0 && { deleted }), ...(kept.length > 0 && { kept }) };
 }

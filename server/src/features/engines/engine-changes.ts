@@ -6,9 +6,11 @@ import {
   errorMessage,
   type InternalStorage,
   JSON_CODEC,
+  KeptSegments,
   registeredNodes,
   requireFeature,
   Service,
+  servicesOf,
   TABLE_DIRECTORY,
   usersOfInstance,
 } from '@robustmq/core/internal';
@@ -228,6 +230,10 @@ export class EngineChanges {
   async #waitForDroppedSegments(name: string): Promise<void> {
     const { meta, clock } = this.#options.common;
     for (const until = clock.monotonic() + PURGE_MS; ; await sleep({ clock }, POLL_MS)) {
+      // no snapshot can use them without the instance
+      await servicesOf(this.#options.storage)
+        .get(KeptSegments)
+        ?.giveUp(({ row }) => row.instance === name);
       const { length } = await droppedSegments(meta, name);
       if (length === 0) return;
       if (clock.monotonic() >= until) throw notEmpty(name, length, 'segment');

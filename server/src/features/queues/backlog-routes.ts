@@ -37,10 +37,8 @@ const SORT_KEYS: ReadonlyMap<string, (row: QueueRow) => number | undefined> = ne
   }),
 );
 const KEY_FIELDS = ['kind', 'name', 'vhost', 'broker'];
-const KEY = objectSchema(
-  ['kind', 'name'],
-  Object.fromEntries(KEY_FIELDS.map((field) => [field, { type: 'string', maxLength: 1000 }])),
-);
+const KEY_PROPERTIES = Object.fromEntries(KEY_FIELDS.map((field) => [field, { type: 'string', maxLength: 1000 }]));
+const KEY = objectSchema(['kind', 'name'], KEY_PROPERTIES);
 
 export interface BacklogJson extends Omit<QueueRow, 'resource' | 'isSecondary'> {
   /** What this kind of queue supports and the user may do. */
@@ -151,16 +149,17 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
     },
   );
 
-  app.post<{ Body: QueueKey }>(
+  app.post<{ Body: QueueKey & { validateOnly?: boolean } }>(
     `${BACKLOGS}/purge`,
     documented({
       summary: "Removes a queue's ready messages. Those that consumers hold stay",
-      body: KEY,
+      body: { ...KEY, properties: { ...KEY_PROPERTIES, validateOnly: { type: 'boolean' } } },
       responses: { 200: 'the number of messages removed', 400: 'error', 404: 'error' },
     }),
     async (request): Promise<{ purged: number }> => {
       const row = await find(request, request.body);
       allowAction(request, row, 'purge');
+      if (request.body.validateOnly) return { purged: row.ready };
       const question = { queue: keyOf(row), topics: row.topics };
       const purged = await context.reports.one(row.node, purgeQueue, question, ACTION_TIMEOUT_MS);
       all.clear();

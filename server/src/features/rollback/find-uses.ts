@@ -8,6 +8,7 @@ import {
   type NodeRow,
   PRESENCE_TOPIC,
   readerHoldsOn,
+  readReferences,
   rowsOf,
   settingsOfPolicy,
   TABLE_ROWS,
@@ -54,6 +55,16 @@ const FINDERS: Readonly<Record<Feature, (sources: UseSources) => string[] | Prom
   'archive-within': ({ storage }) => settingsWith('archive-within', storage),
   'consumer-protocol': ({ groups }) => consumerProtocolGroups(groups()),
   disposable: ({ nodes }) => nodes().flatMap(([id, row]) => (row.isDisposable === true ? `node ${id}` : [])),
+  'kept-segments': async ({ meta, storage }) => {
+    const inUse = (await readReferences(meta)).filter(({ reference }) => !reference.isReleased);
+    return [
+      ...new Set(
+        inUse.map(
+          ({ reference: { kept, topicId } }) => `topic ${kept?.name ?? storage.topicById(topicId)?.name ?? topicId}`,
+        ),
+      ),
+    ];
+  },
   'large-queues': ({ queues }) => largeQueues(queues()),
   machines: ({ nodes }) => nodes().flatMap(([id, row]) => (row.machine === undefined ? [] : `node ${id}`)),
   mirrors: ({ storage }) => [...storage.topics()].flatMap(({ name, mirror }) => (mirror ? `topic ${name}` : [])),

@@ -17,7 +17,7 @@ const SCAN_INTERVAL_MS = 600_000;
 const MAX_LISTED_USES = 20;
 const ALL_FEATURES = Object.keys(FEATURES).filter(isFeature);
 /** Listing all groups, queues or segments is expensive, and each use of these records itself. */
-const NOT_SCANNED: readonly string[] = ['consumer-protocol', 'large-queues', 'trims-in-place'];
+const NOT_SCANNED: readonly string[] = ['consumer-protocol', 'kept-segments', 'large-queues', 'trims-in-place'];
 
 export interface RollbackBlocker {
   readonly feature: string;

@@ -1,4 +1,4 @@
-import { RestoreChecks, StoreLeases, servicesOf } from '@robustmq/core/internal';
+import { KeptSegments, RestoreChecks, StoreLeases, servicesOf } from '@robustmq/core/internal';
 import { DAMAGE_CODES } from '@robustmq/core/internal/cli';
 import type { AdminContext } from '../../admin/context.ts';
 import { SlowReading } from '../../metrics/slow-reading.ts';
@@ -29,7 +29,11 @@ export function monitorBackup(context: AdminContext, settings: BackupEvidence['s
     return backupStatus(evidence(), clock.monotonic() - at < MAX_ANSWER_AGE_MS ? answers.map((one) => one.answer) : []);
   };
   reports.serve(context, { archiveEvidence });
-  readiness.backup = () => archives.refresh().then(status);
+  readiness.backup = async () => {
+    await archives.refresh();
+    const keptBytes = readiness.storage && servicesOf(readiness.storage).get(KeptSegments)?.totalBytes;
+    return { ...status(), ...(keptBytes && { keptBytes }) };
+  };
   readiness.warningSources.push(() => backupWarnings(evidence()));
   metrics.beforeScrape(() => archives.refresh());
   metrics.gauge(

@@ -1,4 +1,5 @@
 import {
+  type BlobStore,
   type Clock,
   type EngineInstance,
   type Logger,
@@ -58,15 +59,30 @@ export class NodeSnapshots {
     );
   }
 
+  get cluster(): string {
+    return this.#options.node.clusterId;
+  }
+
+  get hasLocation(): boolean {
+    const { dir, engine } = this.#options.config.snapshots ?? {};
+    return (dir ?? engine) !== undefined;
+  }
+
+  /** @throws SNAPSHOTS_OFF */
+  async withStore<T>(signal: AbortSignal, run: (store: BlobStore) => Promise<T>): Promise<T> {
+    const { config, clock, random, logger } = this.#options;
+    const { withSnapshotStore } = await import('./open-store.ts');
+    return await withSnapshotStore(config, { clock, random, logger, signal }, run);
+  }
+
   /** @throws SNAPSHOTS_OFF, and as `takeSnapshot` */
   async take(asked: Pick<TakeOptions, 'name' | 'full' | 'signal' | 'progress'>): Promise<SnapshotManifest> {
-    const { config, storage, meta, node, clock, random, logger } = this.#options;
+    const { storage, meta, node, clock, random, logger } = this.#options;
     const { takeSnapshot } = await import('@robustmq/core/snapshot');
-    const { withSnapshotStore } = await import('./open-store.ts');
     const parts = { ...asked, storage, meta, clock, random, cluster: node.clusterId, server: VERSION };
     try {
       const engines = await this.#engines();
-      const manifest = await withSnapshotStore(config, { clock, random, logger, signal: asked.signal }, (store) =>
+      const manifest = await this.withStore(asked.signal, (store) =>
         takeSnapshot({ ...parts, ...engines, store, ask: (request) => this.#callAll(request) }),
       );
       const { name, takenAt, bytes, newBytes } = manifest;
@@ -86,11 +102,11 @@ export class NodeSnapshots {
    * @param signal ends the schedule. An interrupted snapshot does no harm, so nothing waits for it.
    */
   async prepareSchedule(signal: AbortSignal, leases: StoreLeases): Promise<void> {
-    const { config, node, nodes, clock, random, logger } = this.#options;
+    const { config, node, nodes, random } = this.#options;
     const { every: everyMs, keep: keepMs = DEFAULT_KEEP_MS, copyArchives = false } = config.snapshots ?? {};
     if (everyMs === undefined) return;
     const { SnapshotSchedule } = await import('@robustmq/core/internal/snapshot');
-    const { directoryLease, withSnapshotStore } = await import('./open-store.ts');
+    const { directoryLease } = await import('./open-store.ts');
     const lease = await directoryLease(config, { leases, random, clusterId: node.clusterId });
     const service = new Service<null, boolean>(nodes, SCHEDULE_SERVICE, { request: JSON_CODEC, response: JSON_CODEC });
     const schedule = new SnapshotSchedule({
@@ -101,12 +117,13 @@ export class NodeSnapshots {
       everyMs,
       keepMs,
       copiesArchives: copyArchives,
+      keepsDeleted: config.snapshots?.keepDeleted !== false,
       signal,
       ask: (request) => this.#callAll(request),
       engines: () => this.#engines(),
-      async withStore(run) {
+      withStore: async (run) => {
         await lease?.confirm();
-        await withSnapshotStore(config, { clock, random, logger, signal }, run);
+        await this.withStore(signal, run);
       },
       isWorking: (other) => service.call(other, null, { timeoutMs: TIMEOUT_MS }),
     });

@@ -1,8 +1,10 @@
 /** `cost` on a running node or cluster. */
+
 import { RobustError } from '@robustmq/core/internal/cli';
 import { TOPICS, USAGE } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';
 import { type Call, printResult, warnIfIncomplete } from '../../../cli/command.ts';
+import { roughSize } from '../../../cli/progress.ts';
 import type { TopicCostJson } from '../cost-routes.ts';
 import type { TopicUsageJson } from '../topic-usage.ts';
 import type { UsageJson } from '../usage-routes.ts';
@@ -27,12 +29,12 @@ export async function printCostOfTopics(call: Call): Promise<number> {
     total = page.total;
   }
   warnIfIncomplete(call, silent.size === 0 ? undefined : [...silent]);
-  const { keptTables, deleted, backup, traffic, warnings = [] } = first ?? {};
+  const { keptTables, deleted, kept, backup, traffic, warnings = [] } = first ?? {};
   printWarnings(call, warnings);
   return printResult(
     call,
-    { topics, keptTables, deleted, backup, traffic },
-    () => storedText(topics, keptTables, deleted, backup) + (traffic ? trafficText(traffic) : ''),
+    { topics, keptTables, deleted, kept, backup, traffic },
+    () => storedText(topics, keptTables, deleted, backup) + keptText(kept) + (traffic ? trafficText(traffic) : ''),
   );
 }
 
@@ -70,6 +72,12 @@ export async function costIfAvailable(call: Call, name: string): Promise<TopicCo
 
 export function printWarnings({ io }: Call, warnings: readonly string[]): void {
   for (const warning of warnings) io.error(`warning: ${warning}\n`);
+}
+
+function keptText(kept: UsageJson['kept'] = []): string {
+  const line = ({ instance, bytes }: (typeof kept)[number]): string =>
+    `Of the deleted records, ${instance} keeps ${roughSize(bytes)} for scheduled snapshots.\n`;
+  return kept.map(line).join('');
 }
 
 function costPath(name: string): string {

@@ -22,13 +22,14 @@ const STILL_RUNNING = 'Stop it first, or run a drill: leave out --old-cluster-is
 /**
  * Opens the stores that the snapshot's cluster used.
  * @param needed the instances that are known to have had records
+ * @param named the instances in the settings of its topics
  * @throws INSTANCE_CHANGED if a takeover finds that cluster running
  */
 export async function openArchives(
   { io, flags }: Call,
   config: Config,
   { archives, addedEngines, takenAt, cluster: clusterId }: SnapshotManifest,
-  { needed, readers }: { readonly needed: ReadonlySet<string>; readonly readers: OpenReaders },
+  { needed, named, readers }: Record<'needed' | 'named', ReadonlySet<string>> & { readonly readers: OpenReaders },
 ): Promise<OpenArchives> {
   // the manifest's decoder has checked the shape
   const added = (addedEngines as SavedEngines | undefined)?.instances ?? [];
@@ -38,6 +39,11 @@ export async function openArchives(
   const instances = new Set(
     archives ? Object.keys(archives) : config.engines.filter(hasManifests).map(({ name }) => name),
   );
+  // an off-site copy of the snapshots' own store has another name, and that store had no topics
+  const [renamed, ...others] = [...instances].filter((name) => !config.engines.some((one) => one.name === name));
+  const own = config.snapshots?.engine;
+  if (renamed && others.length === 0 && own && !instances.has(own) && !named.has(renamed) && !needed.has(renamed))
+    instances.delete(renamed);
   const open = async (instance: string): Promise<void> => {
     try {
       const engine = archiveIn(config, instance);

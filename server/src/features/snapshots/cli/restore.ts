@@ -7,7 +7,7 @@ import {
   systemClock,
 } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
-import { clientPorts } from '@robustmq/core/internal';
+import { clientPorts, instancesOf } from '@robustmq/core/internal';
 import {
   allSnapshotsIn,
   around,
@@ -155,6 +155,9 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
         continuation?.takesOver
           ? 'Before clients connect, repeat the changes to users and access rules since the snapshot\n'
           : '',
+        continuation?.takesOver === false
+          ? ''
+          : 'Restart Kafka clients, which cache offsets, sequence numbers and schema ids\n',
         later.length === 0
           ? ''
           : `These topics are newer than the snapshot, which lacks their access rules: ${later.join(', ')}\n`,
@@ -169,7 +172,7 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
   );
 }
 
-async function choose(
+export async function choose(
   { flags, operands: [name] }: Call,
   store: BlobStore,
   until: number,
@@ -206,8 +209,9 @@ async function continuationOf(
 ): Promise<Continuation> {
   const { flags, io } = call;
   const takesOver = flags.has('old-cluster-is-gone');
-  const needed = new Set<string>();
+  const [needed, named] = [new Set<string>(), new Set<string>()];
   for await (const topic of folder.topics(manifest)) {
+    for (const instance of instancesOf(topic.settings)) named.add(instance);
     // the restore reads the list again, and reports its damage
     const segments = await folder.segments(topic).catch(() => undefined);
     for (const { instance, archived, lost } of [...(segments?.values() ?? [])].flat())
@@ -215,7 +219,7 @@ async function continuationOf(
   }
   const { tiers, unread } =
     takesOver || needed.size > 0 || flags.has('accept-loss')
-      ? await openArchives(call, config, manifest, { needed, readers })
+      ? await openArchives(call, config, manifest, { needed, named, readers })
       : { tiers: [], unread: {} };
   Object.assign(findings.unread, unread);
   const isLatest = takesOver && flags.has('latest');

@@ -8,6 +8,7 @@ import {
   surplusSnapshots,
 } from '@robustmq/core/internal/snapshot';
 import {
+  folderOf,
   foldersIn,
   onlyFolder,
   pruneSnapshots,
@@ -26,7 +27,7 @@ import { table } from '../../../cli/table.ts';
 import type { NodeStatus } from '../../../node/readiness.ts';
 import { pluralize } from '../../cost/format.ts';
 import { type SnapshotJson, type SnapshotLine, snapshotJson } from '../snapshot-routes.ts';
-import { restore } from './restore.ts';
+import { choose, restore } from './restore.ts';
 import { interruptible, STORE_FLAGS, withSnapshot, withStore } from './store.ts';
 
 const BY_NAME = { operands: 'NAME', flags: STORE_FLAGS } as const;
@@ -111,10 +112,20 @@ const ls: Command = {
 const verify: Command = {
   name: 'snapshot verify',
   summary: 'Read every byte of a snapshot and check it against its checksums',
-  ...BY_NAME,
+  operands: '[NAME]',
+  flags: { latest: { help: 'Verify the snapshot that `snapshot restore --latest` would use' }, ...STORE_FLAGS },
   run: (call) =>
-    withSnapshot(call, async (folder, name) => {
-      const manifest = await folder.manifest(name);
+    withStore(call, async (store) => {
+      if (call.operands.length > 0 === call.flags.has('latest'))
+        throw usage(verify, 'snapshot verify needs NAME or --latest');
+      const {
+        folder,
+        manifest,
+        damaged: [newer],
+      } = await choose(call, store, Number.POSITIVE_INFINITY);
+      // this throws, unless the damage has passed
+      if (newer !== undefined) await (await folderOf(store, newer, call.flags.get('cluster'))).manifest(newer);
+      const { name } = manifest;
       const damage = await withProgress(call.io, (showProgress) =>
         verifySnapshot(folder, manifest, (bytes) => {
           call.io.signal.throwIfAborted();

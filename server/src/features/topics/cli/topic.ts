@@ -15,6 +15,8 @@ import { WAIT_FLAG, waitForMoves } from '../../archive/cli/moves.ts';
 import { costIfAvailable, printWarnings } from '../../cost/cli/actual-cost.ts';
 import { storedText } from '../../cost/cli/cost-text.ts';
 import type { RecordJson } from '../../records/record-json.ts';
+import { askEffects, effectsText, warnOfMissingUnit } from '../../undo/cli/effects.ts';
+import type { EffectsJson } from '../../undo/effects.ts';
 import { SETTING_FLAGS, settingsOf, TOPIC_VIEWS } from './setting-flags.ts';
 import { describe, type TopicJson, type TopicWithShards, topicNotes } from './topic-text.ts';
 
@@ -79,13 +81,15 @@ const topicAlter: Command = {
   async run(call) {
     const settings = settingsOf(call, topicAlter);
     if (Object.keys(settings).length === 0) throw usage(topicAlter, 'topic alter needs a setting to change');
+    const mayDestroy = ['retention', 'messageTtlMs', 'cleanup'].some((key) => key in settings);
+    const effects = mayDestroy ? await askEffects(call, topicPath(call), { settings }) : undefined;
     const topic = await new AdminClient(call).json<TopicJson>('PATCH', `${topicPath(call)}?warnings`, {
       settings,
       allowWeakerDurability: call.flags.has('allow-weaker-durability'),
       validateOnly: call.flags.has('dry-run'),
     });
     if (call.flags.has('wait') && !call.flags.has('dry-run')) await waitForMoves(call);
-    return printTopicChange(call, topic, 'altered');
+    return printTopicChange(call, topic, 'altered', effects);
   },
 };
 
@@ -122,18 +126,31 @@ const topicDelete: Command = {
   flags: {
     ...ADMIN_FLAG,
     ...Object.assign({}, ...TOPIC_VIEWS.map(({ deleteFlags }) => deleteFlags)),
+    erase: {
+      help: 'Keep none of its archived and bucket records for scheduled snapshots; also works after a deletion',
+    },
+    'dry-run': DRY_RUN_FLAG,
     json: JSON_FLAG,
   },
   notes: TOPIC_VIEWS.flatMap(({ deleteNotes }) => deleteNotes),
   async run(call) {
-    const query = TOPIC_VIEWS.flatMap((view) => view.deleteQuery(call)).join('&');
+    const [[name], erase] = [call.operands, call.flags.has('erase')];
+    if (call.flags.has('dry-run')) {
+      const effects = await new AdminClient(call).json<EffectsJson>('POST', `${topicPath(call)}/effects`, { erase });
+      return printResult(call, { effects }, () => `Topic ${name} could be deleted.\n${effectsText(effects)}`);
+    }
+    const effects = await askEffects(call, topicPath(call), { erase });
+    const query = [...TOPIC_VIEWS.flatMap((view) => view.deleteQuery(call)), ...(erase ? ['erase=true'] : [])].join(
+      '&',
+    );
     const result = await new AdminClient(call).json<object | undefined>(
       'DELETE',
       topicPath(call) + (query && `?${query}`),
     );
     const notes = TOPIC_VIEWS.flatMap((view) => view.deleted(result ?? {})).join('');
-    const [name] = call.operands;
-    return printResult(call, { deleted: name, ...result }, () => `Topic ${name} deleted.\n${notes}`);
+    const copies = erase ? 'Records that snapshots have copied stay there until those are deleted.\n' : '';
+    const text = `Topic ${name} deleted.\n${effectsText(effects)}${copies}${notes}`;
+    return printResult(call, { deleted: name, ...result, effects }, () => text);
   },
 };
 
@@ -180,14 +197,16 @@ function topicPath(call: Call): string {
 }
 
 /** Prints what was done, or what would be done with `--dry-run`. */
-async function printTopicChange(call: Call, topic: TopicJson, done: string): Promise<number> {
+async function printTopicChange(call: Call, topic: TopicJson, done: string, effects?: EffectsJson): Promise<number> {
   printWarnings(call, topic.warnings ?? []);
+  warnOfMissingUnit(call, effects);
   const notes = call.flags.has('json') ? '' : await topicNotes(call, topic);
   const could = call.flags.has('dry-run') ? 'could be ' : '';
   const shards = `${topic.shardCount} ${topic.shardCount === 1 ? 'shard' : 'shards'}`;
   return printResult(
     call,
-    topic,
-    () => `Topic ${topic.name} ${could}${done}: ${shards} on engine ${String(topic.settings.engine)}.\n${notes}`,
+    { ...topic, effects },
+    () =>
+      `Topic ${topic.name} ${could}${done}: ${shards} on engine ${String(topic.settings.engine)}.\n${effectsText(effects)}${notes}`,
   );
 }

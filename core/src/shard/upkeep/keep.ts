@@ -1,0 +1,39 @@
+/** Keeps the segments that backups have left to a store, when their topic is about to lose those records. */
+import type { Topic } from '../../adapter.ts';
+import { type KnownRetention, knownRetentions, readKeep } from '../../chain/backed-up.ts';
+import { firstAppendAt, type SegmentRow } from '../../chain/chain.ts';
+import { referencePut } from '../../chain/references.ts';
+import { putAll } from '../../meta/put-all.ts';
+import { deletionTime } from '../../runtime/deletion-clock.ts';
+import type { ShardEnvironment } from '../environment.ts';
+import type { LogView } from '../log-view.ts';
+import { rowsPastRetention } from './pinned.ts';
+
+/** Call it before the rows leave the chain. Those that expire under the retention that a backup knows are not kept. */
+export function keepInLog(log: LogView, rows: readonly SegmentRow[]): Promise<void> {
+  const { environment, topic, index } = log;
+  const expired = ({ retention }: KnownRetention) => rowsPastRetention(log, retention, deletionTime(environment.clock));
+  return keep(environment, topic, new Map(rows.map((row) => [row, index])), expired);
+}
+
+/** @param rows with the index of their shard */
+export async function keep(
+  { meta, random, clock, engines, shortage }: ShardEnvironment,
+  { id: topicId, name }: Pick<Topic, 'id' | 'name'>,
+  rows: ReadonlyMap<SegmentRow, number>,
+  expiredUnder = (_known: KnownRetention): readonly SegmentRow[] => [],
+): Promise<void> {
+  const inStores = [...rows].filter(([{ state, bytes, instance, compacted }]) => {
+    const mayKeep = engines.get(instance)?.engine.shelf !== undefined && !shortage.isStoreFull(instance);
+    return mayKeep && state === 'SEALED' && bytes > 0 && !compacted;
+  });
+  if (inStores.length === 0) return;
+  const since = Math.floor(clock.wall());
+  const known = await knownRetentions(meta, topicId, deletionTime(clock));
+  const kept = { name, since, until: since + ((await readKeep(meta))?.keepMs ?? 0) };
+  const needs = known.map((one) => ({ until: one.until ?? Infinity, expired: new Set(expiredUnder(one)) }));
+  const puts = inStores
+    .filter(([row]) => needs.some(({ until, expired }) => firstAppendAt(row) <= until && !expired.has(row)))
+    .map(([row, shard]) => referencePut({ topicId, shard, row, kept }));
+  await putAll({ meta, random }, puts);
+}

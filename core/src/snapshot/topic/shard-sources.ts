@@ -1,0 +1,112 @@
+/** Finds the records that a snapshot has left to a store: in the topic's own chain, or among the kept segments. */
+import { locate, toArchivedSegment } from '../../archive/chains.ts';
+import type { ArchivedSegment } from '../../archive/manifest.ts';
+import { archivedBatches } from '../../archive/read-segments.ts';
+import { toSealedRow } from '../../archive/restored-chain.ts';
+import {
+  chainPrefix,
+  headCodec,
+  headKey,
+  liveKey,
+  NEW_HEAD,
+  type SegmentRow,
+  segmentCodec,
+} from '../../chain/chain.ts';
+import type { StoredReference } from '../../chain/references.ts';
+import type { MetaGuard } from '../../meta/port.ts';
+import { rowsOf } from '../../meta/rows-of.ts';
+import { openSealed, type ShardEnvironment } from '../../shard/environment.ts';
+import type { SavedSegment, SavedTopic } from '../format.ts';
+import type { PartSources, PlannedShard } from '../restore-archives.ts';
+import { type Part, planShard, withKeptSegments } from '../restore-plan.ts';
+import { batchesIn } from '../save-shard.ts';
+
+export interface ShardSources {
+  readonly plan: PlannedShard;
+  readonly sources: PartSources;
+  /** The segments that the restored shard uses in place. The guards hold for as long as nobody may delete one. */
+  readonly shared: readonly { readonly row: SegmentRow; readonly guards: readonly MetaGuard[] }[];
+}
+
+export interface SavedShards {
+  readonly saved: SavedTopic;
+  readonly segments: ReadonlyMap<number, readonly SavedSegment[]>;
+  /** Those that keep the topic's segments, by shard. */
+  readonly kept: ReadonlyMap<number, readonly StoredReference[]>;
+  /** False while a node of an older release could delete a shared segment. */
+  readonly mayShare: boolean;
+}
+
+export async function findSources(
+  environment: ShardEnvironment,
+  from: SavedShards,
+  shard: number,
+): Promise<ShardSources> {
+  const { meta, engines } = environment;
+  const { id, settings, shards } = from.saved;
+  const [cut = { logStart: 0, end: 0, epoch: 0 }, saved = []] = [shards[shard], from.segments.get(shard)];
+  const [live, head] = [await meta.get(liveKey(id)), await meta.get(headKey(id, shard))];
+  const kept = from.kept.get(shard) ?? [];
+  const found = new Map<string, ShardSources['shared'][number]>();
+  // the rows of a deleted topic are about to become kept ones, so their guard never holds
+  const whileLive = { key: liveKey(id), revision: live?.revision ?? Number.MAX_SAFE_INTEGER };
+  for await (const { key, value, revision } of rowsOf(meta, chainPrefix(id, shard))) {
+    const row = segmentCodec.decode(value, key);
+    if (row.state === 'SEALED') found.set(row.id, { row, guards: [{ key, revision }, whileLive] });
+  }
+  for (const { key, revision, reference } of kept)
+    found.set(reference.row.id, { row: reference.row, guards: [{ key, revision }] });
+  const shelfOf = ({ instance, incarnation }: SegmentRow) => {
+    const engine = engines.get(instance)?.engine;
+    return engine?.incarnation === incarnation ? engine.shelf : undefined;
+  };
+  const segments = new Map<string, ArchivedSegment>();
+  for (const { row } of found.values()) {
+    if (!saved.some(({ archived, base, end }) => archived && row.base < end && row.end > base)) continue;
+    const shelf = shelfOf(row);
+    const [segment] = shelf
+      ? await locate({ rows: [row], gaps: new Map() }, shelf, new Map())
+      : [toArchivedSegment(row, {})];
+    if (segment !== undefined) segments.set(row.id, segment);
+  }
+  const stored = ({ id: own }: ArchivedSegment) => found.get(own) as ShardSources['shared'][number]; // all come from there
+  const { logStart = cut.end } = head ? headCodec.decode(head.value, head.key) : {};
+  const sorted = [...segments.values()].sort((a, b) => a.base - b.base);
+  const nextSeq = sorted.reduce((next, { seq }) => Math.max(next, seq + 1), 1);
+  const listed = withKeptSegments(
+    { ...NEW_HEAD, shard, logStart, nextSeq, segments: sorted, replaced: [] },
+    kept.flatMap(({ reference: { row } }) => {
+      const segment = segments.get(row.id);
+      return segment ? { segment, erasedTo: row.erasedTo ?? row.base } : [];
+    }),
+  );
+  const instanceOf = (segment: ArchivedSegment): string => stored(segment).row.instance;
+  const plan = planShard(cut, saved, listed, { adopts: from.mayShare, extends: false, copiedTo: 0, instanceOf });
+  // only a replay shows which transactions were open at the cut
+  const mayShare = ({ source, end }: Part): boolean =>
+    source !== undefined && shelfOf(stored(source).row) !== undefined && (end < cut.end || cut.openFrom === undefined);
+  const parts = plan.parts.map((part) => (part.isAdopted && !mayShare(part) ? { ...part, isAdopted: false } : part));
+  const sources: PartSources = {
+    open: (segment) => openSealed(environment, stored(segment).row),
+    rowOf(segment, engine) {
+      const { row } = stored(segment);
+      return {
+        ...toSealedRow(segment, { engine, tierOf: () => row }),
+        ...(row.endState && { endState: row.endState }),
+      };
+    },
+    live: {
+      report() {},
+      async *read({ source, base, end }, aborted) {
+        for await (const chunk of source
+          ? archivedBatches({ openReader: () => sources.open(source) }, [source], base)
+          : [])
+          yield batchesIn(chunk, aborted).filter(({ next }) => next > base && next <= end);
+      },
+    },
+  };
+  const shared = parts.flatMap(({ source, isAdopted }) =>
+    source && isAdopted ? { row: sources.rowOf(source, settings.engine), guards: stored(source).guards } : [],
+  );
+  return { plan: { ...plan, parts, listed }, sources, shared };
+}

@@ -1,0 +1,176 @@
+/** Ends the references to segments (`chain/references.ts`), and deletes each segment after its last user. */
+import { isStillKept, readKeep } from '../chain/backed-up.ts';
+import { type SegmentRow, segmentId, segmentKey } from '../chain/chain.ts';
+import {
+  creatorKey,
+  keptOnly,
+  type Reference,
+  readReferences,
+  referencePut,
+  type StoredReference,
+} from '../chain/references.ts';
+import { META_LIMITS } from '../meta/port.ts';
+import { Loop } from '../runtime/async/loop.ts';
+import { deletionTime } from '../runtime/deletion-clock.ts';
+import { isStorageError } from '../runtime/errors.ts';
+import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
+import { chunksOf } from '../shard/read/chunks-of.ts';
+import { withReader } from '../shard/read/with-reader.ts';
+import { deleteSegment } from '../shard/upkeep/deletion.ts';
+import { isNeighbor } from '../shard/upkeep/erasure.ts';
+
+/** In rounds of maintenance. A change of the references starts a round sooner. */
+const ROUNDS_BETWEEN = 120;
+/** Rounds take at most this share of the time, because each lists all references. */
+const TIME_SHARE = 1 / 50;
+
+export class KeptSegments {
+  /** By instance, as of the last round: the bytes that are stored only for backups. */
+  bytes: ReadonlyMap<string, number> = new Map();
+  /** The segments that had references in the last round. */
+  ids: ReadonlySet<string> = new Set();
+  readonly #environment: ShardEnvironment;
+  readonly #isListed: (row: SegmentRow) => boolean;
+  readonly #loop: Loop;
+  #isRunning = false;
+  /** In monotonic ms. */
+  #dueAt = 0;
+  #restsUntil = 0;
+
+  /** @param isListed whether a manifest still lists the segment in a topic */
+  constructor(environment: ShardEnvironment, isListed: (row: SegmentRow) => boolean) {
+    const { clock, logger, metrics, tuning } = environment;
+    const intervalMs = ROUNDS_BETWEEN * tuning.maintenanceIntervalMs;
+    const round = async (): Promise<void> => {
+      const began = clock.monotonic();
+      [this.#isRunning, this.#dueAt] = [true, began + intervalMs];
+      await this.#round().finally(() => {
+        this.#isRunning = false;
+        this.#restsUntil = began + Math.min((clock.monotonic() - began) / TIME_SHARE, intervalMs);
+      });
+    };
+    this.#environment = environment;
+    this.#isListed = isListed;
+    this.#loop = new Loop({ name: 'kept segments', intervalMs, clock, logger, round });
+    metrics.gauge(
+      'robust_backup_kept_bytes',
+      'Deleted records that stores keep for scheduled snapshots',
+      () => this.totalBytes,
+    );
+  }
+
+  get totalBytes(): number {
+    return [...this.bytes.values()].reduce((sum, bytes) => sum + bytes, 0);
+  }
+
+  changed(): void {
+    this.#dueAt = 0;
+  }
+
+  /** Called in each round of maintenance, so that it needs no timer. */
+  runIfDue(): void {
+    const { clock, shortage } = this.#environment;
+    const isUrgent = [...this.bytes.keys()].some((name) => shortage.isStoreFull(name));
+    const dueAt = Math.max(this.#restsUntil, isUrgent ? 0 : this.#dueAt);
+    if (!this.#isRunning && clock.monotonic() >= dueAt) this.#loop.runFor('once');
+  }
+
+  /** A round in progress ends when its engine is closed. */
+  stop(): void {
+    void this.#loop.stop();
+  }
+
+  /** Stops keeping segments for backups. @returns their size */
+  async giveUp(isWanted: (reference: Reference) => boolean): Promise<number> {
+    let bytes = 0;
+    for (const { reference } of await readReferences(this.#environment.meta)) {
+      if (!reference.kept || reference.isReleased || !isWanted(reference)) continue;
+      await this.#commit([], [{ ...reference, isReleased: true }]);
+      bytes += reference.row.bytes;
+    }
+    return bytes;
+  }
+
+  async #round(): Promise<void> {
+    const { meta, cluster, clock, shortage, logger, signal } = this.#environment;
+    const all = await readReferences(meta);
+    const bytes = new Map<string, number>();
+    for (const {
+      reference: { row },
+    } of keptOnly(all))
+      bytes.set(row.instance, (bytes.get(row.instance) ?? 0) + row.bytes);
+    const bySegment = Map.groupBy(all, ({ reference }) => reference.row.id);
+    [this.bytes, this.ids] = [bytes, new Set(bySegment.keys())];
+    if (all.length === 0 || cluster?.isController === false) return;
+    for (const [engine, size] of bytes)
+      if (shortage.isStoreFull(engine))
+        logger.warn({ engine, bytes: size }, 'the store is full, so it no longer keeps deleted records for snapshots');
+    const [keep, now] = [await readKeep(meta), deletionTime(clock)];
+    const isOver = async ({ topicId, shard, row, kept }: Reference): Promise<boolean> =>
+      kept === undefined
+        ? (await meta.get(segmentKey(topicId, shard, row.seq))) === undefined
+        : shortage.isStoreFull(row.instance) || (keep ? !isStillKept(keep, kept.since, now) : now >= kept.until);
+    /** A store that fails must not cost a timeout for each of its segments. */
+    const failing = new Set<string>();
+    for (const references of bySegment.values()) {
+      const inUse = references.filter(({ reference }) => !reference.isReleased);
+      for (const one of inUse)
+        if (await isOver(one.reference)) await this.#commit([one], [{ ...one.reference, isReleased: true }]);
+      const row = references[0]?.reference.row;
+      if (row === undefined || signal.aborted || failing.has(row.instance)) continue;
+      const kept = inUse.filter(({ reference }) => reference.kept);
+      try {
+        if (inUse.length === 0 && !(await this.#delete(row))) failing.add(row.instance);
+        else if (kept.length > 0 && isNeighbor(this.#environment, row)) await this.#isolate(row, kept);
+      } catch (error) {
+        failing.add(row.instance);
+        if (!isStorageError(error, 'CLOSED'))
+          logger.warn({ segment: row.id, err: error }, 'a kept segment could not be copied or deleted yet');
+      }
+    }
+  }
+
+  /** @returns false if its store has failed */
+  async #delete(row: SegmentRow): Promise<boolean> {
+    const { meta, random, shortage } = this.#environment;
+    if ((await meta.get(creatorKey(row.id))) !== undefined) return true;
+    // without a user, nobody can add a reference after this
+    const references = await readReferences(meta, row.id);
+    if (references.some(({ reference }) => !reference.isReleased)) return true;
+    if (this.#isListed(row) && !shortage.isStoreFull(row.instance)) {
+      this.changed();
+      return true;
+    }
+    if (!(await deleteSegment(this.#environment, { ...row, state: 'DELETING', loss: 'expired' }, true))) return false;
+    const deletes = references.slice(0, META_LIMITS.operations).map(({ key }) => key);
+    await meta.commit({ id: random.uuid(), deletes });
+    return true;
+  }
+
+  /** Moves a segment out of an object that it shares with deleted data, so that this object can be deleted. */
+  async #isolate(row: SegmentRow, kept: readonly StoredReference[]): Promise<void> {
+    const { random, meta } = this.#environment;
+    const { engine } = instanceOf(this.#environment, row.instance);
+    const id = segmentId(random.uuid(), 0, row.seq);
+    const copies = kept.map(({ reference }): Reference => ({ ...reference, row: { ...reference.row, id } }));
+    // after a crash, a later round deletes the copy
+    await this.#commit(
+      [],
+      copies.map((one) => ({ ...one, isReleased: true })),
+    );
+    const intents = await readReferences(meta, id);
+    await withReader(engine.openReader(row.id), async (reader) => {
+      const { base, end, epoch, bytes } = row;
+      const options = { base, end, epoch, bytes, uid: random.uuid(), state: await reader.state(), config: {} };
+      await engine.ingest(id, { ...options, isolated: true }, chunksOf(reader, base, end));
+    });
+    const released = kept.map(({ reference }): Reference => ({ ...reference, isReleased: true }));
+    if (!(await this.#commit([...intents, ...kept], [...copies, ...released]))) await engine.delete(id);
+  }
+
+  async #commit(unchanged: readonly StoredReference[], references: readonly Reference[]): Promise<boolean> {
+    const { meta, random } = this.#environment;
+    const guards = unchanged.map(({ key, revision }) => ({ key, revision }));
+    return (await meta.commit({ id: random.uuid(), guards, puts: references.map(referencePut) })).ok;
+  }
+}

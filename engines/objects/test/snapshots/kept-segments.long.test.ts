@@ -1,0 +1,132 @@
+/** What stores keep for scheduled snapshots, and for how long. */
+import { silentLogger } from '@robustmq/core';
+import { expect, test, vi } from 'vitest';
+import { errorResponse } from '../support/bucket.ts';
+import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
+import { backedUp, KEYS, MISTAKES } from './mistakes.ts';
+import { ARCHIVED, keysOf, ON_BUCKET } from './world.ts';
+
+const IN_STORES = { bucket: ON_BUCKET, archived: { ...ARCHIVED, segment: { bytes: 1024 } } };
+const CASES = Object.keys(IN_STORES).flatMap((kind) => Object.keys(MISTAKES).map((mistake) => [kind, mistake]));
+
+test.each(CASES)('%s records outlive a %s for `keep`, and not a day longer', async (kind, mistake) => {
+  const world = await backedUp(IN_STORES[kind]);
+  await world.commit(mistake);
+  if (mistake !== 'deletion') expect(await keysOf(world, 'orders')).not.toContain('first');
+  await world.wait(6 * DAY);
+  expect([world.holding('first'), world.keptBytes() > 2000]).toEqual([[], true]);
+  for (const takesOver of [false, true]) {
+    const restored = await world.backup.restored({ until: world.at, takesOver });
+    expect([restored.unrestored, await keysOf(restored, 'orders')]).toEqual([[], KEYS]);
+  }
+  await world.wait(2 * DAY, HOUR);
+  expect([world.inStore('first'), world.keptBytes()]).toEqual([false, 0]);
+  expect(await world.cluster.rows('cluster/references/')).toEqual([]);
+});
+
+test.each(Object.keys(IN_STORES))('%s records that expire as the snapshots expect are not kept', async (kind) => {
+  const world = await backedUp({ ...IN_STORES[kind], retention: { ms: HOUR } });
+  await world.wait(4 * HOUR);
+  expect([await keysOf(world, 'orders'), await world.cluster.rows('cluster/references/')]).toEqual([[], []]);
+  await world.wait(DAY);
+  expect(world.inStore('first')).toBe(false);
+});
+
+test('a lowered retention keeps nothing that was written under it', async () => {
+  const world = await backedUp(ON_BUCKET);
+  await world.commit('retention');
+  await world.write('orders', 'later', 2000);
+  await world.wait(DAY + 2 * HOUR);
+  expect(['first', 'later'].map(world.inStore)).toEqual([true, false]);
+});
+
+test.each([
+  ['the erase flag', {}, { erase: true }],
+  ['keepDeleted: false', { keepsDeleted: false }, {}],
+  ['copyArchives', { copiesArchives: true }, {}],
+])('with %s, a deleted topic leaves its store within eraseWithinMs', async (_, settings, options) => {
+  const world = await backedUp(ON_BUCKET, settings);
+  await world.clock.run(world.storage().deleteTopic('orders', options));
+  await world.wait(DAY);
+  expect(world.inStore('first')).toBe(false);
+  const { state, records, notes } = await world.backup.restoreTopic('orders');
+  const isCopied = 'copiesArchives' in settings;
+  expect([state, records, await keysOf(world, 'orders')]).toEqual(['done', isCopied ? 3 : 0, isCopied ? KEYS : []]);
+  expect(notes.some((note) => note.includes('offsets 0-2 of shard 0'))).toBe(!isCopied);
+});
+
+test('a kept segment does not delay the erasure of a topic that shares its object', async () => {
+  const world = await backedUp(ON_BUCKET, {}, { visits: ON_BUCKET });
+  await world.clock.run(Promise.all([world.append('orders', 'fourth'), world.append('visits', 'erase-me')]));
+  await world.pass(2 * MINUTE);
+  await world.commit('deletion');
+  await world.clock.run(world.storage().deleteTopic('visits', { erase: true }));
+  await world.wait(DAY);
+  expect(world.inStore('erase-me')).toBe(false);
+  await world.backup.restoreTopic('orders');
+  expect(await keysOf(world, 'orders')).toEqual([...KEYS, 'fourth']);
+});
+
+test('a full store gives up what it keeps, with a warning', async () => {
+  const world = await backedUp(ON_BUCKET, {}, { wanted: ON_BUCKET });
+  const warn = vi.fn();
+  world.cluster.logger = { ...silentLogger, warn, child: () => world.cluster.logger };
+  await world.commit('deletion');
+  world.cluster.running[0].process.kill();
+  await world.cluster.start(1);
+  vi.spyOn(world.cluster.stores.get('lake').bucket, 'put').mockImplementation(() => {
+    throw errorResponse('full', 'QuotaExceeded', 507);
+  });
+  for (let minute = 0; minute < 10; minute++) {
+    world.append('wanted', 'refused').catch(() => {});
+    await world.pass(MINUTE);
+  }
+  expect(world.inStore('first')).toBe(false);
+  expect(warn.mock.calls.map(([, text]) => text).join()).toContain('no longer keeps deleted records');
+});
+
+test('the newest snapshot keeps its records for as long as later ones fail', async () => {
+  const world = await backedUp(ON_BUCKET);
+  world.backup.before = () => Promise.reject(new Error('the backup store is down'));
+  await world.commit('deletion');
+  await world.wait(20 * DAY);
+  world.backup.before = () => {};
+  const restored = await world.backup.restored({ takesOver: false });
+  expect(await keysOf(restored, 'orders')).toEqual(KEYS);
+});
+
+test('a cluster that takes over keeps the records, can restore the topic, and erases them in time', async () => {
+  const world = await backedUp(ON_BUCKET, {}, { other: ON_BUCKET });
+  await world.commit('deletion');
+  await world.wait(DAY);
+  const { cluster, backup } = await world.backup.restored();
+  const skip = async (hours) => {
+    for (let hour = 0; hour < hours; hour += 2) await cluster.clock.skipTo(cluster.clock.monotonic() + 2 * HOUR);
+  };
+  await skip(48);
+  expect(await backup.restoreTopic('orders')).toMatchObject({ state: 'done', records: 3 });
+  expect(await keysOf({ cluster }, 'orders')).toEqual(KEYS);
+  await cluster.clock.run(cluster.running[0].storage.deleteTopic('orders', { erase: true }));
+  await skip(5 * 24);
+  const objects = [...cluster.stores.get('lake').bucket.objects.values()];
+  expect(objects.filter(({ bytes }) => Buffer.from(bytes).includes('first'))).toEqual([]);
+});
+
+test.each(['deletion', 'trim', 'retention'])('a crash at any step of a %s keeps the records', async (mistake) => {
+  let restores = 0;
+  for (let calls = 1; calls < 40; calls += 2) {
+    const world = await backedUp(ON_BUCKET);
+    const [{ process }] = world.cluster.running;
+    process.callsLeft = calls;
+    MISTAKES[mistake](world).catch(() => {});
+    await world.pass(MINUTE / 2);
+    process.kill();
+    await world.cluster.start(1);
+    await world.wait(DAY + 4 * HOUR, 4 * HOUR);
+    if (world.storage().topic('orders') && (await keysOf(world, 'orders')).length === KEYS.length) continue;
+    restores++;
+    await world.backup.restoreTopic('orders', { as: 'before', at: world.at });
+    expect([calls, await keysOf(world, 'before')]).toEqual([calls, KEYS]);
+  }
+  expect(restores).toBeGreaterThan(10);
+});

@@ -1,0 +1,212 @@
+import { encodeBatch, StorageError } from '@robustmq/core';
+import { expect, test } from 'vitest';
+import { NO_FAULTS } from '../support/fault-profile.ts';
+import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
+import { backedUp, KEYS, MISTAKES } from './mistakes.ts';
+import { ARCHIVED, keysOf, ON_BUCKET, open } from './world.ts';
+
+const KINDS = {
+  journal: { segment: { bytes: 1024 } },
+  bucket: ON_BUCKET,
+  archived: ARCHIVED,
+  'archived after a day': { archive: { to: 'lake', after: DAY }, segment: { bytes: 1024 } },
+};
+const CASES = Object.keys(KINDS).flatMap((kind) => Object.keys(MISTAKES).map((mistake) => [kind, mistake]));
+
+test.each(CASES)('a %s topic comes back after a %s, and new records follow a gap', async (kind, mistake) => {
+  const world = await backedUp(KINDS[kind]);
+  await world.commit(mistake);
+  await world.wait(2 * DAY);
+  const name = mistake === 'deletion' ? 'orders' : 'before';
+  const options = mistake === 'deletion' ? {} : { as: name, at: world.at };
+  expect(await world.backup.restoreTopic('orders', options)).toMatchObject({ state: 'done', records: 3 });
+  expect(world.storage().topic(name).settings).toMatchObject({ ...KINDS[kind], retention: { ms: 7 * DAY } });
+  const { base } = await world.write(name, 'new');
+  expect(base).toBeGreaterThan(1000);
+  expect(await world.offsetsOf(name)).toEqual([0, 1, 2, base]);
+  await world.pass(3 * MINUTE);
+  for (const takesOver of [false, true])
+    expect(await keysOf(await world.backup.restored({ takesOver }), name)).toEqual([...KEYS, 'new']);
+});
+
+test.each(['bucket', 'archived'])('a restored %s topic copies nothing, and outlives `keep`', async (kind) => {
+  const world = await backedUp({ ...KINDS[kind], retention: { ms: -1 } });
+  await world.commit('deletion');
+  const { bytes, sharedBytes } = await world.backup.restoreTopic('orders');
+  expect([bytes, sharedBytes > 6000]).toEqual([0, true]);
+  await world.wait(10 * DAY);
+  expect([await keysOf(world, 'orders'), world.keptBytes()]).toEqual([KEYS, 0]);
+  const fromArchive = await world.cluster.restored(world.cluster.random);
+  expect(await keysOf({ cluster: fromArchive }, 'orders')).toEqual(KEYS);
+  const { cluster } = await world.backup.restored();
+  for (let hour = 0; hour < 72; hour += 3) await cluster.clock.skipTo(cluster.clock.monotonic() + 3 * HOUR);
+  expect(await keysOf({ cluster }, 'orders')).toEqual(KEYS);
+  await world.commit('deletion');
+  await world.wait(8 * DAY, 2 * HOUR);
+  expect([world.inStore('first'), await world.cluster.rows('cluster/references/')]).toEqual([false, []]);
+});
+
+test.each([
+  ['orders', 'copy'],
+  ['copy', 'orders'],
+])('of two topics that share segments, deleting %s leaves %s whole', async (deleted, other) => {
+  const world = await backedUp({ ...ON_BUCKET, retention: { ms: -1 } });
+  await world.backup.restoreTopic('orders', { as: 'copy' });
+  await world.pass(2 * MINUTE);
+  const fromArchive = await world.cluster.restored(world.cluster.random);
+  const { cluster: takenOver } = await world.backup.restored();
+  for (const cluster of [world.cluster, fromArchive, takenOver]) {
+    const { clock } = cluster;
+    const erase = async (name) => {
+      await clock.run(cluster.running[0].storage.deleteTopic(name, { erase: true }));
+      for (let hour = 0; hour < 48; hour += 2) await clock.skipTo(clock.monotonic() + 2 * HOUR);
+    };
+    await erase(deleted);
+    expect(await keysOf({ cluster }, other)).toEqual(KEYS);
+    await erase(other);
+    const objects = [...cluster.stores.get('lake').bucket.objects.values()];
+    expect(objects.filter(({ bytes }) => Buffer.from(bytes).includes('first'))).toEqual([]);
+  }
+});
+
+test.each(Object.keys(KINDS))('a %s topic comes back with committed transactions only', async (kind) => {
+  const world = await backedUp(KINDS[kind]);
+  const { shard } = world.cluster.shard('orders', 0);
+  for (const [id, outcome] of ['commit', 'abort', undefined].entries()) {
+    const record = { timestamp: 1, key: Buffer.from(outcome ?? 'open'), value: Buffer.alloc(2000) };
+    const options = { producer: { id, epoch: 0, sequence: 0 }, transactional: true };
+    await world.clock.run(shard.append([encodeBatch([record], options)]));
+    if (outcome) await world.clock.run(shard.endTransaction({ producerId: id, producerEpoch: 0, outcome }));
+  }
+  await world.write('orders', 'plain', 2000);
+  await world.pass(3 * MINUTE);
+  await world.commit('deletion');
+  const { notes } = await world.backup.restoreTopic('orders');
+  await world.write('orders', 'new');
+  expect(await keysOf(world, 'orders')).toEqual([...KEYS, 'commit', 'plain', 'new']);
+  expect(notes.join()).toContain('transactions that were open');
+});
+
+test.each(Object.keys(KINDS))('a %s topic comes back after compaction was turned on', async (kind) => {
+  const world = await backedUp(KINDS[kind]);
+  await world.clock.run(world.storage().alterTopic('orders', { cleanup: 'compact', minDirtyRatio: 0 }));
+  for (const key of [...KEYS, 'last']) await world.write('orders', key, 2000);
+  await world.wait(3 * DAY);
+  expect(await world.offsetsOf('orders')).not.toContain(0);
+  await world.backup.restoreTopic('orders', { as: 'before', at: world.at });
+  expect(await world.offsetsOf('before')).toEqual([0, 1, 2]);
+});
+
+test('a restore never overwrites, and prefers the deleted topic to the one that has its name', async () => {
+  const world = await backedUp(ON_BUCKET);
+  await expect(world.backup.restoreTopic('orders')).rejects.toMatchObject({ code: 'TOPIC_EXISTS' });
+  await world.commit('deletion');
+  await world.clock.run(world.storage().createTopic('orders'));
+  await world.write('orders', 'new');
+  await world.pass(2 * MINUTE);
+  await expect(world.backup.restoreTopic('orders')).rejects.toMatchObject({
+    message: expect.stringContaining('created again'),
+    hint: expect.stringContaining('--as orders-restored'),
+  });
+  await expect(world.backup.restoreTopic('other')).rejects.toMatchObject({ code: 'SNAPSHOT_UNKNOWN' });
+  await world.backup.restoreTopic('orders', { as: 'before' });
+  expect([await keysOf(world, 'before'), await keysOf(world, 'orders')]).toEqual([KEYS, ['new']]);
+});
+
+test('a dry run says what a restore does, and changes nothing', async () => {
+  const world = await backedUp(ON_BUCKET);
+  await world.commit('deletion');
+  const plan = await world.clock.run(world.backup.restores().start({ topic: 'orders', isDryRun: true }));
+  await world.pass();
+  expect([world.storage().topic('orders'), await world.backup.restores().status('orders')]).toEqual([
+    undefined,
+    undefined,
+  ]);
+  const { records, bytes, sharedBytes, from } = await world.backup.restoreTopic('orders');
+  expect(plan).toMatchObject({ state: 'planned', records, bytes, sharedBytes, from });
+});
+
+test.each([
+  [1, 'kill'],
+  [3, 'kill'],
+  [3, 'pause'],
+])('a restore on %i nodes continues after a %s at any step, and leaves nothing behind', async (size, fault) => {
+  const topics = { orders: { ...ON_BUCKET, shards: 3 }, plain: { shards: 2 } };
+  const world = await open(topics, { size });
+  const { cluster, clock, backup } = world;
+  for (const key of KEYS)
+    for (const [name, { shards }] of Object.entries(topics))
+      for (let index = 0; index < shards; index++) await clock.run(world.append(name, key, index, 2000));
+  await world.pass(3 * MINUTE);
+  for (const name of Object.keys(topics)) await clock.run(world.storage().deleteTopic(name));
+  await world.pass(MINUTE);
+  const restored = [];
+  for (let calls = 0; calls < 60; calls += 4) {
+    const [topic, as] = [Object.keys(topics)[calls % 8 === 0 ? 0 : 1], `copy-${calls}`];
+    const node = cluster.running.at(-1);
+    await clock.run(backup.restores(node).start({ topic, as }));
+    Object.assign(node.process, { callsLeft: calls, onLastCall: fault });
+    await world.pass(MINUTE / 2);
+    node.process.callsLeft = Number.POSITIVE_INFINITY;
+    if (fault === 'pause') node.process.resume();
+    else {
+      node.process.kill();
+      await cluster.start(node.id);
+    }
+    expect(await clock.run(backup.ended(as))).toMatchObject({ state: 'done' });
+    await world.pass(MINUTE / 4);
+    restored.push([as, topics[topic].shards]);
+  }
+  for (const [name, shards] of restored) {
+    for (let index = 0; index < shards; index++) {
+      const { chunks } = await clock.run(cluster.shard(name, index).shard.read(0, { maxBytes: 1 << 20 }));
+      expect([name, chunks.length > 0]).toEqual([name, true]);
+    }
+    expect(await keysOf(world, name)).toEqual(KEYS);
+    await clock.run(world.storage().deleteTopic(name, { erase: true }));
+  }
+  for (let hour = 0; hour < 9 * 24; hour += 3) await world.skip(3 * HOUR);
+  const objects = [...cluster.stores.get('lake').bucket.objects.values()];
+  expect(objects.filter(({ bytes }) => Buffer.from(bytes).includes('first'))).toEqual([]);
+  for (const prefix of ['cluster/references/', 'cluster/topic-restores/', 'cluster/backed-up/', 'chain/'])
+    expect(await cluster.rows(prefix)).toEqual([]);
+  expect(await clock.run(cluster.hot.list({ prefix: '', limit: 10 }))).toEqual([]);
+});
+
+test.each(['backup', 'lake'])('a restore waits while the store %s is down, and reserves its name', async (down) => {
+  const world = await backedUp(KINDS['archived after a day']);
+  await world.write('orders', 'fourth');
+  const { backup, clock, cluster } = world;
+  await world.wait(DAY + 4 * HOUR);
+  await world.write('orders', 'fifth');
+  await world.pass();
+  await world.commit('deletion');
+  let hasBegun = false;
+  backup.before = (_method, name) => {
+    hasBegun ||= name.includes('_pin-');
+    if (hasBegun && down === 'backup') throw new StorageError('STORE_UNAVAILABLE', 'the store is down');
+    if (hasBegun) cluster.stores.get('lake').weather = { ...NO_FAULTS, lost: 1 };
+  };
+  await clock.run(backup.restores().start({ topic: 'orders' }));
+  await world.pass(3 * MINUTE);
+  if (down === 'backup') {
+    expect(await backup.restores().status('orders')).toMatchObject({
+      state: 'running',
+      error: { code: 'STORE_UNAVAILABLE' },
+    });
+    await expect(clock.run(world.storage().createTopic('orders'))).rejects.toThrow('is being restored');
+  }
+  [cluster.stores.get('lake').weather, backup.before] = [NO_FAULTS, () => {}];
+  expect(await clock.run(backup.ended('orders'))).toMatchObject({ state: 'done' });
+  expect(await keysOf(world, 'orders')).toEqual([...KEYS, 'fourth', 'fifth']);
+});
+
+test('a restore from a damaged snapshot fails, frees its name and leaves nothing', async () => {
+  const world = await backedUp(KINDS.journal);
+  await world.commit('deletion');
+  for (const name of world.holding('first')) world.backup.files.get(name).fill(0);
+  expect(await world.backup.restoreTopic('orders')).toMatchObject({ state: 'failed' });
+  await world.clock.run(world.storage().createTopic('orders'));
+  await world.wait(2 * HOUR);
+  expect(await world.clock.run(world.cluster.hot.list({ prefix: '', limit: 10 }))).toEqual([]);
+});

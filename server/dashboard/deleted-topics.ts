@@ -1,0 +1,58 @@
+import type { TopicRestore } from '@robustmq/core/internal/snapshot';
+import { h } from 'preact';
+import { useState } from 'preact/hooks';
+import type { DeletedTopicJson } from '../src/features/undo/undo-routes.ts';
+import { call, url, useJson, useOnce } from './api.ts';
+import { Field, Form, type Values } from './form.ts';
+import { count, size, time } from './format.ts';
+import { link, note, table, type View, whenLoaded } from './layout.ts';
+
+/** Loads its list only when it is opened, because that reads every snapshot. */
+export function DeletedTopics(): View {
+  const [isOpen, setOpen] = useState(false);
+  const onToggle = ({ target }: Event): void => setOpen(target instanceof HTMLDetailsElement && target.open);
+  const title = 'Recently deleted topics';
+  return h(
+    'section',
+    { 'aria-label': title },
+    h('details', { onToggle }, h('summary', null, h('b', null, title)), isOpen && h(List, null)),
+  );
+}
+
+function List(): View {
+  return whenLoaded(useOnce<{ topics: DeletedTopicJson[] }>('GET', url(['deleted-topics'])), ({ topics }) =>
+    table(
+      topics,
+      {
+        Topic: ({ name }) => name,
+        'Last snapshot': ({ at }) => time(Date.parse(at)),
+        Restore: (one) => h(Restore, one),
+      },
+      'No snapshot has a deleted topic.',
+      ({ name, at }) => `${name} ${at}`,
+    ),
+  );
+}
+
+function Restore({ name, at, isReplaced }: DeletedTopicJson): View {
+  const [started, setStarted] = useState<string>();
+  const submit = async ({ as = '' }: Values): Promise<string> => {
+    setStarted((await call<TopicRestore>('POST', url(['topic-restores']), { topic: name, at, as: as.trim() })).name);
+    return '';
+  };
+  if (started !== undefined) return h(Progress, { name: started });
+  const field = h(Field, { label: 'Restore as', name: 'as', initial: isReplaced ? `${name}-restored` : name });
+  return h(Form, { action: 'Restore', submit }, field);
+}
+
+function Progress({ name }: { readonly name: string }): View {
+  return whenLoaded(useJson<TopicRestore>(url(['topic-restores', name])), (restore) => {
+    const { state, records, copiedBytes, bytes, notes, error } = restore;
+    if (state === 'failed') return note(`Not restored: ${error?.message}`, 'bad');
+    if (state !== 'done') return note(`Restoring: ${size(copiedBytes)} of ${size(bytes)}. ${error?.message ?? ''}`);
+    return [
+      note([`Restored ${count(records)} records as `, link(name, 'topics', name)], 'good'),
+      notes.map((one) => note(one)),
+    ];
+  });
+}

@@ -1,0 +1,166 @@
+/** Says what a deletion or a change of settings would destroy, and whether a backup can bring it back. */
+import { lagFrom, Pace, type SegmentInfo, type ShardOffsets, type Topic, type TopicSettings } from '@robustmq/core';
+import { knownRetentions, settlesWithin } from '@robustmq/core/internal';
+import { formatUnit } from '@robustmq/core/internal/cli';
+import type { AdminContext } from '../../admin/context.ts';
+import { roughSize } from '../../cli/progress.ts';
+import { pluralize } from '../cost/format.ts';
+import { NodeSnapshots } from '../snapshots/node-snapshots.ts';
+
+/** For the shards, and again for the backup. A deletion must not wait for what is down. */
+const TIMEOUT_MS = 2000;
+/** Records that expire within this time count as deleted by the change. */
+const SOON_MS = 60_000;
+const SHARDS_AT_ONCE = 16;
+/** A topic that these lack is in no older snapshot either, unless some are damaged. */
+const MAX_SNAPSHOTS = 2;
+
+export interface EffectsJson {
+  /** Upper limits, because they count offsets, and holds may keep some. Absent if the shards could not be read. */
+  readonly records?: number;
+  readonly bytes?: number;
+  /** Whether a snapshot can bring those records back. Absent if none go. */
+  readonly backup?: 'yes' | 'partly' | 'no' | 'unknown';
+  /** Each setting that changes, with the value that `topic alter` needs to undo that. */
+  readonly changes: readonly {
+    readonly setting: string;
+    readonly was: string;
+    readonly now: string;
+    readonly wasOwn: boolean;
+  }[];
+  /** The same in sentences. Empty if the change destroys nothing. */
+  readonly lines: readonly string[];
+}
+
+/** The offsets of a shard up to `end` go. */
+interface Loss {
+  readonly offsets: ShardOffsets;
+  readonly end: number;
+  readonly bytes: number;
+}
+
+type Backup = readonly [NonNullable<EffectsJson['backup']>, text: string];
+
+/** @param after undefined for a deletion. @param erases the deletion keeps nothing for snapshots */
+export async function effectsOf(
+  context: AdminContext,
+  topic: Topic,
+  after: TopicSettings | undefined,
+  erases: boolean,
+): Promise<EffectsJson> {
+  const { clock } = context;
+  const changes = after === undefined ? [] : changesOf(topic, after);
+  const lines = changes.map(({ setting, was, now }) => `${setting} changes from ${was} to ${now}.`);
+  if (after !== undefined && changes.length === 0) return { changes, lines };
+  const ended = new AbortController();
+  const inTime = async <T>(work: Promise<T>): Promise<T | undefined> =>
+    (await settlesWithin(clock, TIMEOUT_MS, work).catch(() => false)) ? await work : undefined;
+  try {
+    const losses = await inTime(
+      new Pace(clock).map(
+        context.storage().shards(topic),
+        async (shard) => {
+          ended.signal.throwIfAborted();
+          return lossIn(await shard.offsets(), await shard.segments(), topic.settings, after, clock.wall());
+        },
+        SHARDS_AT_ONCE,
+      ),
+    );
+    if (losses === undefined)
+      return {
+        changes,
+        backup: 'unknown',
+        lines: [...lines, 'Could not tell which records go: a shard does not answer.'],
+      };
+    const [records, bytes] = [countFrom(losses, []), losses.reduce((sum, loss) => sum + loss.bytes, 0)];
+    if (records === 0) return { records, bytes: 0, changes, lines: [...lines, 'No stored record goes now.'] };
+    const [backup, text] = (await inTime(
+      backupOf(context, topic, losses, { erases, isDeleted: !after, signal: ended.signal }),
+    )) ?? ['unknown', 'Could not tell whether a snapshot has them.'];
+    const amount = `${after === undefined ? '' : 'up to '}${pluralize(records, 'record')} (${roughSize(bytes)})`;
+    return { records, bytes, backup, changes, lines: [...lines, `This deletes ${amount}.`, text] };
+  } finally {
+    ended.abort();
+  }
+}
+
+function changesOf({ settings, origins }: Topic, after: TopicSettings): EffectsJson['changes'] {
+  const valuesOf = ({ retention, messageTtlMs = -1, cleanup }: TopicSettings): Record<string, string> => ({
+    'retention.ms': formatUnit('ms', retention.ms),
+    'retention.bytes': formatUnit('bytes', retention.bytes),
+    messageTtlMs: formatUnit('ms', messageTtlMs),
+    cleanup,
+  });
+  const next = valuesOf(after);
+  return Object.entries(valuesOf(settings)).flatMap(([setting, was]) =>
+    was === next[setting] ? [] : { setting, was, now: next[setting] ?? '', wasOwn: origins[setting] === 'topic' },
+  );
+}
+
+function lossIn(
+  offsets: ShardOffsets,
+  all: readonly SegmentInfo[],
+  before: TopicSettings,
+  after: TopicSettings | undefined,
+  now: number,
+): Loss {
+  const segments = all.filter(
+    ({ state, end = Infinity }) => (state === 'SEALED' || state === 'OPEN') && end > offsets.logStart,
+  );
+  const { retention, cleanup, messageTtlMs = -1 } = after ?? before;
+  // compaction and expiry may take records from any segment
+  const isTtlShorter =
+    messageTtlMs >= 0 && messageTtlMs < ((before.messageTtlMs ?? -1) < 0 ? Infinity : (before.messageTtlMs ?? 0));
+  const takesAll = after === undefined || isTtlShorter || (cleanup !== 'delete' && before.cleanup === 'delete');
+  let [end, bytes, left] = [offsets.logStart, 0, segments.reduce((sum, one) => sum + one.bytes, 0)];
+  for (const segment of segments.sort((a, b) => a.base - b.base)) {
+    left -= segment.bytes;
+    const isExpired = retention.ms >= 0 && (segment.appendedAt ?? now) + retention.ms < now + SOON_MS;
+    const isExcess = retention.bytes >= 0 && left >= retention.bytes && segment.state === 'SEALED';
+    if (!takesAll && (cleanup === 'compact' || !(isExpired || isExcess))) break;
+    [end, bytes] = [segment.end ?? offsets.committed, bytes + segment.bytes];
+  }
+  return { offsets, end, bytes };
+}
+
+/** The records that go, from these offsets on. */
+function countFrom(losses: readonly Loss[], starts: readonly number[]): number {
+  return losses.reduce(
+    (sum, { offsets, end }, at) => sum + lagFrom(starts[at] ?? 0, { ...offsets, committed: end }),
+    0,
+  );
+}
+
+async function backupOf(
+  context: AdminContext,
+  topic: Topic,
+  losses: readonly Loss[],
+  { erases, isDeleted, signal }: { erases: boolean; isDeleted: boolean; signal: AbortSignal },
+): Promise<Backup> {
+  const staysAs = isDeleted ? '' : ` --as ${topic.name}-before`;
+  const { meta } = context.storage().environment;
+  const snapshots = context.services.get(NodeSnapshots);
+  if (!snapshots.hasLocation) return ['no', 'No backup can bring them back: no snapshot location is configured.'];
+  const { newestFirst } = await import('@robustmq/core/internal/snapshot');
+  return await snapshots.withStore(signal, async (store): Promise<Backup> => {
+    let searched = 0;
+    for await (const { folder, manifest, topics } of newestFirst(store, { meta, cluster: snapshots.cluster })) {
+      const saved = topics.find(({ id }) => id === topic.id);
+      if (saved === undefined && ++searched < MAX_SNAPSHOTS) continue;
+      if (saved === undefined) break;
+      const isLeftOut = [...(await folder.segments(saved)).values()].flat().some(({ archived }) => archived);
+      const isKept = !erases && (await knownRetentions(meta, topic.id, context.clock.wall())).length > 0;
+      const at = new Date(manifest.takenAt).toISOString();
+      if (isLeftOut && !isKept) return ['no', `The snapshot of ${at} cannot bring back those in an archive or bucket.`];
+      const newer = countFrom(
+        losses,
+        saved.shards.map(({ end }) => end),
+      );
+      if (newer === countFrom(losses, [])) break;
+      const command = `robust-server topic restore ${topic.name} --at ${at}${staysAs}`;
+      const which = newer === 0 ? 'them back' : `back all but the newest ${pluralize(newer, 'record')}`;
+      return [newer === 0 ? 'yes' : 'partly', `A snapshot can bring ${which}: ${command}`];
+    }
+    return ['no', 'No backup can bring them back: they are newer than the last snapshot.'];
+  });
+}

@@ -1,0 +1,180 @@
+import { TEMPORARY_ANNOTATION, withSharing } from '@robustmq/broker-common/internal';
+import { hasRole, RobustError, type TopicOverrides } from '@robustmq/core';
+import { topicOverrides } from '@robustmq/core/config';
+import { isInternal, KeptSegments, servicesOf } from '@robustmq/core/internal';
+import type { TopicRestore, TopicRestores } from '@robustmq/core/internal/snapshot';
+import type { FastifyInstance } from 'fastify';
+import { allow } from '../../admin/allow.ts';
+import type { AdminContext } from '../../admin/context.ts';
+import { invalidRequest } from '../../admin/errors.ts';
+import { objectSchema } from '../../admin/object-schema.ts';
+import { type ByName, documented } from '../../admin/openapi.ts';
+import { DELETED_TOPICS, TOPIC_RESTORES, TOPICS } from '../../admin/paths.ts';
+import { parseSwitch } from '../../admin/query.ts';
+import { clientGoneSignal } from '../../admin/response-stream.ts';
+import type { NodeFeature } from '../../node/node-parts.ts';
+import { parseTime } from '../records/reset-target.ts';
+import { NodeSnapshots } from '../snapshots/node-snapshots.ts';
+import type { TopicExtension } from '../topics/topic-extension.ts';
+import { findTopic } from '../topics/topic-routes.ts';
+import { effectsOf } from './effects.ts';
+
+const NAME = { type: 'string', minLength: 1, maxLength: 249 };
+const RESTORE = objectSchema(['topic'], {
+  topic: NAME,
+  as: { ...NAME, description: 'The name of the restored topic; its old one by default' },
+  at: { type: 'string', description: 'Use the newest snapshot up to a time, such as 2030-01-31T08:00Z or "2h ago"' },
+  validateOnly: { type: 'boolean' },
+});
+const EFFECTS = objectSchema([], {
+  settings: { ...objectSchema([], topicOverrides({ nullable: true })), description: 'Absent for a deletion' },
+  erase: { type: 'boolean' },
+});
+const MAX_DELETED = 100;
+
+export interface DeletedTopicJson {
+  readonly name: string;
+  /** The time of the newest snapshot that has it. */
+  readonly at: string;
+  /** Another topic has its name now. */
+  readonly isReplaced: boolean;
+}
+
+export const feature: NodeFeature = (app, context, parts) => {
+  const stopping = new AbortController();
+  const signal = AbortSignal.any([stopping.signal, context.signal]);
+  let opened: Promise<TopicRestores> | undefined;
+  const open = async (): Promise<TopicRestores> => {
+    const { TopicRestores } = await import('@robustmq/core/internal/snapshot');
+    const snapshots = context.services.get(NodeSnapshots);
+    return new TopicRestores({
+      storage: context.storage(),
+      cluster: snapshots.cluster,
+      mayRun: hasRole(parts.traits, 'broker'),
+      signal,
+      withStore: (run) => snapshots.withStore(signal, run),
+      restoreState: async (...what) => (await import('./restore-state.ts')).restoreState(context, ...what),
+    });
+  };
+  const restores = (): Promise<TopicRestores> => {
+    context.storage(); // throws while the node is starting
+    opened ??= open();
+    return opened;
+  };
+  restoreRoutes(app, context, restores);
+  previewRoutes(app, context);
+  context.topicExtensions.push(erasing(context));
+  parts.featureSteps.push({
+    prepare: () => parts.shutdown.addStorageClient('topic restores', async () => stopping.abort()),
+    async start() {
+      if (context.services.get(NodeSnapshots).hasLocation) void (await restores()).run();
+    },
+  });
+};
+
+/** They need the same permission as a snapshot, because they read records that no access rule covers any more. */
+function restoreRoutes(app: FastifyInstance, { clock }: AdminContext, restores: () => Promise<TopicRestores>): void {
+  app.post<{ Body: { topic: string; as?: string; at?: string; validateOnly?: boolean } }>(
+    TOPIC_RESTORES,
+    documented({
+      summary: 'Starts to restore a topic from a snapshot; it never overwrites a topic',
+      authorize: (request) => allow(request, 'alter'),
+      body: RESTORE,
+      responses: { 200: 'with validateOnly: the plan', 202: 'the running restore', 404: 'error', 409: 'error' },
+    }),
+    async (request, reply) => {
+      const { topic, as = topic, at: text, validateOnly: isDryRun } = request.body;
+      allow(request, 'create', as);
+      const at = text === undefined ? undefined : parseTime(text, clock.wall());
+      if (text !== undefined && at === undefined)
+        throw invalidRequest(
+          `at can't be ${JSON.stringify(text)}`,
+          'Use a time such as 2030-01-31T08:00Z, or "2h ago"',
+        );
+      return reply.code(isDryRun ? 200 : 202).send(await (await restores()).start({ topic, as, at, isDryRun }));
+    },
+  );
+
+  app.get<ByName>(
+    `${TOPIC_RESTORES}/:name`,
+    documented({
+      summary: 'The progress of the restore under this name, and its result for a day',
+      responses: { 200: 'the restore', 404: 'error' },
+    }),
+    async (request): Promise<TopicRestore> => {
+      allow(request, 'alter');
+      const found = await (await restores()).status(request.params.name);
+      if (found !== undefined) return found;
+      throw new RobustError('TOPIC_UNKNOWN', `no topic ${JSON.stringify(request.params.name)} was restored lately`);
+    },
+  );
+}
+
+function previewRoutes(app: FastifyInstance, context: AdminContext): void {
+  app.post<ByName & { Body: { settings?: TopicOverrides; erase?: boolean } }>(
+    `${TOPICS}/:name/effects`,
+    documented({
+      summary: 'What a deletion or a change of settings would destroy, and whether a snapshot can bring it back',
+      authorize: (request) => allow(request, 'describe', request.params.name),
+      body: EFFECTS,
+      config: { isReadOnly: true },
+      responses: { 200: 'the effects', 400: 'error', 404: 'error' },
+    }),
+    async (request) => {
+      const [{ name }, { settings, erase = false }, storage] = [request.params, request.body, context.storage()];
+      allow(request, settings === undefined ? 'delete' : 'alter', name);
+      const topic = findTopic(context, name);
+      const options = { validateOnly: true, allowWeakerDurability: true };
+      const after = settings && (await storage.alterTopic(name, withSharing(storage, name, settings), options));
+      if (after === undefined && topic.internal) throw new RobustError('TOPIC_INVALID', `${name} is an internal topic`);
+      return await effectsOf(context, topic, after?.settings, erase);
+    },
+  );
+
+  app.get(
+    DELETED_TOPICS,
+    documented({
+      summary: `The latest ${MAX_DELETED} topics that only snapshots have; reads the list of topics in each snapshot`,
+      responses: { 200: 'the topics', 400: 'error' },
+    }),
+    async (request, reply): Promise<{ topics: DeletedTopicJson[] }> => {
+      allow(request, 'alter');
+      const [storage, snapshots] = [context.storage(), context.services.get(NodeSnapshots)];
+      const { newestFirst } = await import('@robustmq/core/internal/snapshot');
+      const found = new Map<string, DeletedTopicJson>();
+      await snapshots.withStore(clientGoneSignal(reply, context.clock), async (store) => {
+        for await (const { manifest, topics } of newestFirst(store, {
+          ...storage.environment,
+          cluster: snapshots.cluster,
+        })) {
+          const at = new Date(manifest.takenAt).toISOString();
+          for (const { id, name, overrides } of topics)
+            if (
+              !found.has(id) &&
+              !storage.topicById(id) &&
+              !overrides.annotations?.[TEMPORARY_ANNOTATION] &&
+              !isInternal(name)
+            )
+              found.set(id, { name, at, isReplaced: storage.topic(name) !== undefined });
+          if (found.size >= MAX_DELETED) break;
+        }
+      });
+      return { topics: [...found.values()].slice(0, MAX_DELETED) };
+    },
+  );
+}
+
+/** An earlier topic with the same name keeps its records, unless the name is free. */
+function erasing({ storage }: AdminContext): TopicExtension {
+  return {
+    deleteQuery: { erase: 'true: keep none of its archived and bucket records for scheduled snapshots' },
+    async delete(name, query, next) {
+      if (!parseSwitch('erase', query.erase)) return await next();
+      const [topic, segments] = [storage().topic(name), servicesOf(storage()).get(KeptSegments)];
+      if (topic === undefined && (await segments?.giveUp(({ kept }) => kept?.name === name))) return undefined;
+      const response = await next({ erase: true });
+      await segments?.giveUp(({ topicId }) => topicId === topic?.id);
+      return response;
+    },
+  };
+}
