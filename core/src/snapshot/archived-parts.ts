@@ -1,4 +1,5 @@
 /** Reads the parts of one shard that a restore copies from the archives. */
+import type { Topic } from '../adapter.ts';
 import { writeCrc } from '../batch/check.ts';
 import { isControl, isTransactional, NO_PRODUCER, writeHeader } from '../batch/header.ts';
 import { AbortedIndex, abortedInArchive } from '../batch/transactions/aborted.ts';
@@ -7,6 +8,7 @@ import type { Range } from '../shard/read/readable.ts';
 import type { Trim } from './live-archives.ts';
 import type { PartSources, PlannedShard } from './restore-archives.ts';
 import type { Part } from './restore-plan.ts';
+import type { RestoreShardOptions } from './restore-shard.ts';
 import type { Batch } from './save-shard.ts';
 
 const TRANSACTIONAL = 0x10;
@@ -16,6 +18,7 @@ type LastMarkers = Readonly<Record<'beforeCut' | 'ownCommits', Map<number, numbe
 
 export class ArchivedParts {
   readonly #plan: PlannedShard;
+  readonly #topic: Topic;
   readonly #archives: PartSources;
   readonly #signal: AbortSignal;
   readonly #aborted: AbortedIndex;
@@ -25,8 +28,9 @@ export class ArchivedParts {
   /** Covers the records after the cut that compaction has removed, and that are not reported yet. */
   #removed: Range | undefined;
 
-  constructor(plan: PlannedShard, archives: PartSources, signal: AbortSignal, takenAt: number) {
-    this.#keepsBefore = plan.bounds.staleSince === undefined ? 0 : takenAt;
+  constructor(plan: PlannedShard, { topic, archives, signal, now, elapsedMs }: RestoreShardOptions) {
+    this.#keepsBefore = plan.bounds.staleSince === undefined ? 0 : now - elapsedMs;
+    this.#topic = topic;
     this.#plan = plan;
     this.#archives = archives;
     this.#signal = signal;
@@ -59,7 +63,7 @@ export class ArchivedParts {
       if (kept.length > 0) yield Buffer.concat(kept);
     }
     noteRemoved(part.end);
-    if (replaced !== undefined) this.#archives.live.report(part, { ...replaced, cause: 'replaced' });
+    if (replaced !== undefined) this.#archives.live.report(this.#topic, part, { ...replaced, cause: 'replaced' });
   }
 
   async #afterCut(one: Batch, trim: Trim): Promise<Uint8Array | undefined> {
@@ -85,7 +89,7 @@ export class ArchivedParts {
   }
 
   async *#batches(part: Part, trim: Trim): AsyncGenerator<Batch[]> {
-    for await (const batches of this.#archives.live.read(part, this.#aborted, trim)) {
+    for await (const batches of this.#archives.live.read(this.#topic, part, this.#aborted, trim)) {
       this.#signal.throwIfAborted();
       yield batches;
     }

@@ -47,7 +47,9 @@ export interface PlanOptions {
   instanceOf(segment: ArchivedSegment): string;
 }
 
-type Listed = Pick<ArchivedShard, 'shard' | 'logStart' | 'segments' | 'nextSeq'> & { readonly keptFrom?: number };
+export type Listed = Pick<ArchivedShard, 'shard' | 'logStart' | 'segments' | 'nextSeq'> & {
+  readonly keptFrom?: number;
+};
 
 /** Adds the segments that were kept for snapshots. Each precedes the copies that have replaced it with fewer records. */
 export function withKeptSegments<One extends Listed>(

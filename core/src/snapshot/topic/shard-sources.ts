@@ -97,7 +97,7 @@ export async function findSources(
     },
     live: {
       report() {},
-      async *read({ source, base, end }, aborted) {
+      async *read(_topic, { source, base, end }, aborted) {
         for await (const chunk of source
           ? archivedBatches({ openReader: () => sources.open(source) }, [source], base)
           : [])

@@ -6,9 +6,11 @@ import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { Backup } from './backup.ts';
 import { ARCHIVED, keysOf, ON_BUCKET, open } from './world.ts';
 
+const ERASING = { keepsDeleted: false };
+
 /** Ends just after a snapshot that has left `first` to the archive. */
-async function archivedWorld(overrides, name = 'orders') {
-  const world = await open({ [name]: overrides });
+async function archivedWorld(overrides, name = 'orders', settings = {}) {
+  const world = await open({ [name]: overrides }, settings);
   for (const key of ['first', 'second']) await world.write(name, key, 2000);
   await world.pass(3 * MINUTE + 2000);
   return { ...world, alter: (changes) => world.clock.run(world.storage().alterTopic(name, changes)) };
@@ -27,7 +29,10 @@ function end({ cluster }, outcome, numbered: object = { transaction: 1 }) {
 }
 
 test.each([false, true])('archived records are stored twice only with copyArchives: %s', async (copiesArchives) => {
-  const { cluster, backup, clock, write, pass, holding } = await open({ orders: ARCHIVED }, { copiesArchives });
+  const { cluster, backup, clock, write, pass, holding } = await open(
+    { orders: ARCHIVED },
+    { copiesArchives, ...ERASING },
+  );
   for (const key of ['deleted', 'remains']) await write('orders', key);
   await pass(3 * MINUTE);
   expect(holding('remains').length > 0).toBe(copiesArchives);
@@ -211,7 +216,7 @@ test('records stay in the archive while the backup is failing', async () => {
 test.each(['merged', 'trimmed', 'dropped'].flatMap((what) => ['check', 'copy'].map((step) => [what, step])))(
   'a drill follows a topic that production has %s before its %s',
   async (what, step) => {
-    const { cluster, backup, clock, storage, write, pass } = await archivedWorld(ARCHIVED);
+    const { cluster, backup, clock, storage, write, pass } = await archivedWorld(ARCHIVED, 'orders', ERASING);
     const attempt = async (restore, drill) => {
       const { objects } = drill.stores.get('lake').bucket;
       const later = cluster.stores.get('lake').bucket.objects;

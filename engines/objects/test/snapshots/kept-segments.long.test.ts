@@ -67,6 +67,31 @@ test('a kept segment does not delay the erasure of a topic that shares its objec
   expect(await keysOf(world, 'orders')).toEqual([...KEYS, 'fourth']);
 });
 
+test('a drill follows a kept segment that production moves meanwhile', async () => {
+  const world = await backedUp(ON_BUCKET, {}, { visits: ON_BUCKET });
+  await world.clock.run(Promise.all([world.append('orders', 'fourth'), world.append('visits', 'erase-me')]));
+  await world.clock.run(world.cluster.shard('orders', 0).shard.log.rollNow());
+  await world.pass(3 * MINUTE);
+  const attempt = async (restore, drill) => {
+    await world.commit('deletion');
+    await world.clock.run(world.storage().deleteTopic('visits', { erase: true }));
+    await world.wait(DAY);
+    drill.openEngines = async (...given) => {
+      delete drill.openEngines;
+      const opened = await drill.openEngines(...given);
+      const [{ objects }, later] = [drill, world.cluster].map(({ stores }) => stores.get('lake').bucket);
+      for (const [key, { bytes }] of objects) if (Buffer.from(bytes).includes('erase-me')) objects.delete(key);
+      for (const [key, object] of later.objects) objects.set(key, object);
+      return opened;
+    };
+    await restore();
+  };
+  expect(await keysOf(await world.backup.restored({ takesOver: false, attempt }), 'orders')).toEqual([
+    ...KEYS,
+    'fourth',
+  ]);
+});
+
 test('a full store gives up what it keeps, with a warning', async () => {
   const world = await backedUp(ON_BUCKET, {}, { wanted: ON_BUCKET });
   const warn = vi.fn();

@@ -169,11 +169,12 @@ test.each(['IO_ERROR', 'STORE_DENIED'])("a replaced cluster's manifest with %s i
   backup.before = (method, name) =>
     method === 'get' && isOld(name) && name.includes('/manifests/') && Promise.reject(new StorageError(code, 'bad'));
   const errors = new Set();
-  backup.around = (run) => run().finally(async () => errors.add((await backup.row()).error));
+  backup.around = (run) =>
+    run().finally(async () => errors.add((await backup.row()).error).add((await backup.row()).unpruned));
   for (let day = 1; day <= 9; day++) await cluster.clock.skipTo(day * DAY);
   // a damaged manifest expires like any other
   expect([...backup.files.keys()].some(isOld)).toBe(code === 'STORE_DENIED');
-  expect([...errors].filter(Boolean)).toEqual(['old snapshots cannot be verified or pruned: bad']);
+  expect([...errors].filter(Boolean)).toEqual(['bad']);
 });
 
 test.each(['list', 'records'])('a bad sector in the %s costs only that topic if the loss is accepted', async (part) => {
