@@ -317,6 +317,7 @@ export class Relay {
       publish: (packet) => this.#remote.send(packet),
       ping: () => this.#remote.write(PINGREQ),
       behindHeld: (message) => this.#behindHeld(message),
+      precedesHeld: ({ original }, name) => this.#options.held.isBefore(name, this.#local.placeOf(original.packetId)),
       accepted: () => counters.forwarded.out.value++,
       refused: ({ topic }, reason) =>
         report(`the other broker did not accept a message for ${topic.slice(0, 200)}: ${reasonText(reason)}`),

@@ -12,41 +12,47 @@ const TICK_MS = 100;
 
 /**
  * A stream has `count` messages of `bytes` over `names`, `perTick` at a time, every `ticks` from `first` on.
- * The peer closes the connection at a message above its limit, and at the names that begin with `no`.
+ * The peer closes the connection at a message above its limit or with the retain flag, and at the names that begin with `no`.
  */
-async function run(streams, { seconds = 60, qos = 1, isLimited = (_now) => true } = {}) {
+async function run(
+  streams,
+  { seconds = 60, qos = 1, isLimited = (_now) => true, each = async (_peer, _site, _tick) => {} } = {},
+) {
   const clock = new VirtualClock();
   const peer = new SimulatedPeer(clock);
   const site = await openSite(peer, clock, new SeededRandom(1), 4);
   await site.until(() => site.info().state === 'connected');
   const [sent, began] = [[], clock.monotonic()];
-  const isBad = (name, payload) => name.startsWith('out/no') || payload.length > LIMIT;
+  const isBad = (name, payload, retain) => retain || name.startsWith('out/no') || payload.length > LIMIT;
   const messageOf = (payload) => sent[Number.parseInt(payload, 10)];
-  peer.answer = (name, payload) => {
-    if (isBad(name, payload) && isLimited(clock.monotonic() - began)) return 'close';
+  peer.answer = (name, payload, retain) => {
+    if (isBad(name, payload, retain) && isLimited(clock.monotonic() - began)) return 'close';
     messageOf(payload).passedAt ??= clock.monotonic();
     return 0;
   };
   for (let tick = 0; tick < (seconds * 1000) / TICK_MS; tick++) {
     for (const [
       at,
-      { name, bytes, first = 0, ticks = 1, perTick = 1, names = 1, count = Infinity },
+      { name, bytes, first = 0, ticks = 1, perTick = 1, names = 1, count = Infinity, retain },
     ] of streams.entries())
       for (let left = tick >= first && tick % ticks === 0 ? perTick : 0; left > 0; left--) {
         const number = sent.filter(({ stream }) => stream === at).length;
         if (number >= count) break;
-        const message = { name: `out/${name}${number % names}`, payload: `${sent.length}`.padEnd(bytes), qos };
+        const message = { name: `out/${name}${number % names}`, payload: `${sent.length}`.padEnd(bytes), qos, retain };
         sent.push({ ...message, stream: at, at: clock.monotonic() });
         await site.publish(message);
       }
+    await each(peer, site, tick);
     await clock.advance(TICK_MS);
   }
   const [end, dead, { held }] = [clock.monotonic(), await site.values('.bridge-dead.hub'), site.info()];
   await site.close();
-  const valid = sent.filter(({ name, payload }) => !isBad(name, payload));
+  const valid = sent.filter(({ name, payload, retain }) => !isBad(name, payload, retain));
   const delayOf = ({ at, passedAt = end }) => passedAt - at;
   return {
     held,
+    sent: sent.map(({ name, payload }) => `${name} ${payload}`),
+    delivered: peer.delivered,
     dead: dead.map((payload) => ({ ...messageOf(payload), at: messageOf(payload).at - began })),
     wronglyDead: dead.map(messageOf).filter((one) => valid.includes(one)),
     longestMs: Math.max(...valid.map(delayOf)),
@@ -93,4 +99,46 @@ test('a forbidden name with large messages is no size limit for another name', a
   expect(wronglyDead).toEqual([]);
   // once a larger message has passed, the name is known to be the cause
   expect(held).toBeGreaterThan(0);
+});
+
+test.each([
+  ['three that are refused for their retain flag', 90, [{ name: 'a', bytes: 400, retain: true, first: 10, count: 3 }]],
+  [
+    'many oversized ones, and one with the retain flag',
+    330,
+    [
+      { name: 'c', bytes: 5000, count: 100, first: 10 },
+      { name: 'a', bytes: 400, retain: true, first: 280, count: 1 },
+    ],
+  ],
+])('valid messages are not taken for oversized after %s', async (_, first, streams) => {
+  const valid = [
+    { name: 'd', bytes: 1500, count: 1 },
+    { name: 'd', bytes: 1500, first, perTick: 20, count: 20 },
+  ];
+  expect((await run([...streams, SMALL, ...valid], { seconds: 40 })).wronglyDead).toEqual([]);
+});
+
+test.each([1, 2].flatMap((qos) => [1, 20].map((names) => [qos, names])))(
+  'with QoS %i, small messages follow a burst of oversized ones on %i names, without other traffic',
+  async (qos, names) => {
+    const burst = (bytes, count, first) => ({ name: 'a', bytes, names, perTick: count, count, first });
+    const sizes = Array.from({ length: 10 }, (_, at) => burst(29_000 - 1000 * ((7 * at) % 10), 35, 0));
+    const { wronglyDead, longestMs } = await run([...sizes, burst(20, 30, 1), { ...HEALTHY, first: 10, count: 1 }], {
+      seconds: names === 1 ? 60 : 240,
+      qos,
+    });
+    expect([wronglyDead, longestMs]).toEqual([[], expect.toSatisfy((ms) => ms < (names === 1 ? 45_000 : 220_000))]);
+  },
+);
+
+test.each([-1, 200, 300])('QoS 2 messages arrive once and in order after a jam (crash at tick %i)', async (crashAt) => {
+  const each = async (peer, site, tick) => {
+    peer.losesAnswers = tick < 300;
+    if (tick === crashAt) await site.restart(true);
+  };
+  const streams = [{ name: 'a', bytes: 500, names: 3, perTick: 600, count: 600, first: 1 }];
+  const { sent, delivered } = await run(streams, { qos: 2, each });
+  const byName = (all) => Object.groupBy(all, (one) => one.split(' ')[0]);
+  expect(byName(delivered)).toEqual(byName(sent));
 });

@@ -39,6 +39,7 @@ function play(
       publish: ({ packetId }) => wire.push(packetId),
       ping: () => wire.push('ping'),
       behindHeld: () => undefined,
+      precedesHeld: () => false,
       accepted() {},
       refused() {},
       hold: store(result.held),
@@ -107,9 +108,9 @@ test('a broker that closes on every message gets none blamed, unless dropRefused
   expect(play(['a', 'a', 'b'], { answer: () => 'close', limitMs: 60_000 }).dead.sort()).toEqual([1, 2, 3]);
 });
 
-test('a message that ends connections is held if its name fills the window', () => {
+test('the messages behind one that ends connections are held if they fill the window', () => {
   expect(play(Array(200).fill('a'), { answer: () => 'close', connections: 60 })).toMatchObject({
-    held: expect.arrayContaining([1]),
+    held: ids(200).slice(2),
     dead: [],
   });
 });

@@ -22,6 +22,8 @@ export class SimulatedPeer {
   /** As mosquitto after a restart, it queues such a message again, and answers its PUBREC without ending it. */
   isQueued = (_message) => false;
   closesAtUnknownPubrec = false;
+  /** The link breaks just after each PUBLISH has arrived. */
+  losesAnswers = false;
   isUp = true;
   connections = 0;
   readonly #clock;
@@ -111,12 +113,13 @@ export class SimulatedPeer {
     else if (cmd === 'publish') this.#receive(packet);
   }
 
-  #receive({ topic, payload, qos, messageId }) {
+  #receive({ topic, payload, qos, messageId, retain }) {
     const link = this.#link;
     const isDuplicate = qos === 2 && this.unreleased.has(messageId);
-    const answer = isDuplicate ? 0 : this.answer(topic, `${payload}`);
+    const answer = isDuplicate ? 0 : this.answer(topic, `${payload}`, retain);
     if (answer === 0 && !isDuplicate) this.delivered.push(`${topic} ${payload}`);
     if (answer === 0 && qos === 2) this.unreleased.add(messageId);
+    if (this.losesAnswers) return this.cut();
     const reasonCode = answer === 'deny and close' ? 0x87 : answer;
     if (answer !== 'close' && qos > 0) this.#send({ cmd: qos === 2 ? 'pubrec' : 'puback', messageId, reasonCode });
     if (typeof answer !== 'string') return;

@@ -63,14 +63,14 @@ export async function openSite(peer, clock, random, version) {
       await close();
       await start();
     },
-    async publish({ name, payload, qos }) {
+    async publish({ name, payload, qos, retain = false }) {
       const router = new TopicRouter(storage, new TopicMapping(mappings, 'mqtt'));
       const route = await run(Promise.resolve(router.route(name)));
       const message = {
         topic: name,
         payload: Buffer.from(payload),
         qos,
-        retain: false,
+        retain,
         properties: {},
         timestamp: clock.wall(),
       };

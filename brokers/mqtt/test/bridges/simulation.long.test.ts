@@ -31,6 +31,11 @@ test('QoS 2 messages that passed unanswered are not repeated when their name is 
   await closeWorlds();
 });
 
+test('messages that stay in the window do not wait for the later ones that were held', async () => {
+  await simulate(1213);
+  await closeWorlds();
+});
+
 test.each([
   ['a link that stays up', 1],
   ['a link that breaks again at once', 2],

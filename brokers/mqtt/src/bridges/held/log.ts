@@ -56,6 +56,12 @@ export class HeldLog {
     return known !== undefined && known === checksumOf(message);
   }
 
+  /** Whether a message was published before the held ones with its name. */
+  isBefore(name: string, place: ShardOffset | undefined): boolean {
+    const [id, index, offset = 0] = this.queues.of(name)?.source ?? [];
+    return place !== undefined && place.shard.topic.id === id && place.shard.index === index && place.offset < offset;
+  }
+
   /** @returns those that are too large for the topic's engine */
   hold(all: readonly Refused[]): Promise<Refused[]> {
     return this.#lock.run(async () => {
@@ -138,7 +144,7 @@ export class HeldLog {
   }
 
   #index({ key, offset, message, source }: HeldMessage): void {
-    this.queues.add(key, offset, message.retain ? checksumOf(message) : undefined);
+    this.queues.add(key, offset, message.retain ? checksumOf(message) : undefined, source);
     if (message.qos === 2 && source !== undefined) lruSet(this.#sources, `${source}`, checksumOf(message));
   }
 

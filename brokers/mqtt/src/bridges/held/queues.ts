@@ -1,4 +1,5 @@
 import { hash } from 'node:crypto';
+import type { StoredShardOffset } from '../../session/records.ts';
 
 /** Further names share one queue, which does not hold back their later messages. */
 export const MAX_HELD_NAMES = 100_000;
@@ -11,6 +12,8 @@ export interface HeldQueue {
   /** Its messages lie between these offsets, inclusive. */
   from: number;
   last: number;
+  /** Where its first message came from. */
+  readonly source: StoredShardOffset | undefined;
   /** The offsets in that range that are no longer held. */
   settled?: number[];
   /** The checksum of its latest retained message. */
@@ -62,8 +65,8 @@ export class HeldQueues {
     return queue !== undefined && offset >= queue.from && !queue.settled?.includes(offset) ? queue : undefined;
   }
 
-  add(key: string, offset: number, retained: number | undefined): void {
-    const queue = this.#queues.get(key) ?? { key, count: 0, from: offset, last: offset };
+  add(key: string, offset: number, retained: number | undefined, source?: StoredShardOffset): void {
+    const queue = this.#queues.get(key) ?? { key, count: 0, from: offset, last: offset, source };
     this.#queues.set(key, queue);
     queue.last = offset;
     queue.retained = retained ?? queue.retained;

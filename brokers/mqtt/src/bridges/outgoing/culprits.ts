@@ -9,8 +9,8 @@ export const RULE_COUNT = 3;
 const LIMIT_MS = 10_000;
 const ALL_NAMES = '';
 
-/** Blamed messages in a row. `bytes` is their smallest size, or 0 if their name is the cause. */
-type Culprit = { readonly bytes: number; readonly at: number; count: number; skips: number };
+/** Blamed messages in a row. `bytes` is their smallest size, or 0 if their name is the cause. `retain`: all had it. */
+type Culprit = Readonly<{ bytes: number; retain: boolean; at: number }> & { count: number; skips: number };
 
 /** What the messages that were blamed for ending connections say about later ones. */
 export class Culprits {
@@ -32,6 +32,12 @@ export class Culprits {
     return (this.of(packet)?.bytes ?? 0) > 0;
   }
 
+  /** Whether no message of this size has passed, and one that was at most twice as large was blamed for its size. */
+  isNearLimit({ topic, payload: { length }, retain }: Publish): boolean {
+    const isNear = (one?: Culprit): boolean => !!one?.bytes && 2 * length > one.bytes && (retain || !one.retain);
+    return length > this.accepted.ever && [topic, ALL_NAMES].some((key) => isNear(this.#byName.get(key)));
+  }
+
   passed({ topic, payload: { length } }: Publish): void {
     for (const key of ['ever', 'lately'] as const) this.accepted[key] = Math.max(this.accepted[key], length);
     for (const key of [topic, ALL_NAMES]) if (length >= (this.#byName.get(key)?.bytes ?? 0)) this.#byName.delete(key);
@@ -46,16 +52,17 @@ export class Culprits {
     // a name that has never passed may be forbidden, so it says nothing about other names
     const isGeneral = this.#acceptedNames.has(topic) || (before && before === this.#byName.get(ALL_NAMES));
     const key = isSize && isGeneral ? ALL_NAMES : topic;
-    const earlier = this.#byName.get(key) ?? before;
-    const count = earlier !== undefined && earlier.bytes > 0 === isSize ? earlier.count + 1 : 1;
+    const last = this.#byName.get(key) ?? before;
+    const earlier = last && last.bytes > 0 === isSize && 2 * payload.length >= last.bytes ? last : undefined;
+    const [count, retain] = [(earlier?.count ?? 0) + 1, packet.retain && (earlier?.retain ?? true)];
     const bytes = isSize ? Math.min(payload.length, earlier?.bytes ?? Infinity) : 0;
     this.#byName.delete(topic);
-    lruSet(this.#byName, key, { bytes, at: now, count, skips: isSize && count >= RULE_COUNT ? count : 0 });
+    lruSet(this.#byName, key, { bytes, retain, at: now, count, skips: isSize && count >= RULE_COUNT ? count : 0 });
   }
 
   /** Whether to give the message up without an attempt. A mistake at most doubles the number that were given up. */
   skips(packet: Publish, now: number): boolean {
-    const culprit = packet.qos > 0 ? this.of(packet) : undefined;
+    const culprit = packet.qos > 0 && this.isNearLimit(packet) ? this.of(packet) : undefined;
     if (culprit === undefined || culprit.skips === 0 || now > culprit.at + LIMIT_MS) return false;
     [culprit.skips, culprit.count] = [culprit.skips - 1, culprit.count + 1];
     return true;

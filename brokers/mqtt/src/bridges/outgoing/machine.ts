@@ -10,7 +10,7 @@ import { REASON } from '../../codec/reason-codes.ts';
 import { FAILURE } from '../../session/session.ts';
 import { EMPTY_PUBLISH } from '../client-codec.ts';
 import { MAX_WINDOW } from '../settings.ts';
-import { isSuspect, type OutgoingMessage, type Refusal, type State } from './message.ts';
+import { isSuspect, type OutgoingMessage, precedesHeld, type Refusal, type State } from './message.ts';
 import { type Ending, Refusals } from './refusals.ts';
 
 /** The first delay before a message is tried again. */
@@ -21,6 +21,8 @@ const PINGS = 16;
 const PERMIT_MS = 5000;
 /** A name without a permit costs a round trip. Up to this many waiting names keep their order all the same. */
 const MAX_ORDERED_NAMES = 4;
+/** QoS 2 messages that were in flight when a connection ended cannot be held, so they must leave room for others. */
+const MAX_IN_DOUBT = MAX_WINDOW - 32;
 const STATE_AFTER = { retry: 'retrying', hold: 'holding', 'dead-letter': 'dead-lettering' } as const;
 
 /** One connection, and the local session that takes part in it. */
@@ -36,6 +38,7 @@ export interface OutgoingPort {
   ping(): void;
   /** If earlier messages with its name are held: the answer to the latest attempt at those. */
   behindHeld(message: OutgoingMessage): 'refused' | 'accepted' | 'unknown' | undefined;
+  precedesHeld(message: OutgoingMessage, name: string): boolean;
   accepted(): void;
   refused(packet: Publish, reason: number): void;
   /** A message of QoS 0 was not sent before the connection ended. */
@@ -118,6 +121,7 @@ export class Outgoing {
     Object.assign(message, { state: 'queued', original, packet: current, isHeld });
     if (!isReturned) message.position = ++this.#positions;
     else message.refusal = undefined;
+    message.mustBeResent ||= message.isInDoubt && this.#port?.precedesHeld(message, original.topic) === true;
     if (original.qos > 0) this.#messages.set(original.packetId, message);
     if (packet === undefined) this.#end(message);
     else if (packet === 'too_large') this.#refused(message, REASON.packetTooLarge, now);
@@ -134,17 +138,15 @@ export class Outgoing {
     const port = this.#port;
     if (port === undefined) return false;
     this.#queueDue(now);
+    for (const message of this.refusals.makeRoom(this.#line, now)) this.#hold(message, port);
     while (port.isWritable()) {
       const message = this.#proof?.message ?? this.#next(port, now);
       if (message === undefined)
         return this.#inFlight.size < port.window && this.#line.filter(({ isHeld }) => !isHeld).length < MAX_WINDOW;
       const { packet } = message;
-      if (packet.qos > 0 && !message.mustBeResent && port.behindHeld(message) !== undefined) {
-        this.#proof = undefined;
-        this.#leaveLine(message, 'holding');
-        message.refusal = undefined;
-        port.hold(message);
-      } else if (this.#proof === undefined && this.refusals.skips(message, now)) {
+      const mayHold = packet.qos > 0 && !message.mustBeResent && !this.refusals.mayOvertake(message, now);
+      if (mayHold && port.behindHeld(message) !== undefined) this.#hold(message, port);
+      else if (this.#proof === undefined && this.refusals.skips(message, now)) {
         this.#leaveLine(message, 'dead-lettering');
         port.deadLetter(message, 'closed');
       } else if (this.#maySend(message, port)) this.#send(message, port, now);
@@ -216,6 +218,13 @@ export class Outgoing {
     return [...this.#messages.values()];
   }
 
+  #hold(message: OutgoingMessage, port: OutgoingPort): void {
+    if (this.#proof?.message === message) this.#proof = undefined;
+    this.#leaveLine(message, 'holding');
+    message.refusal = undefined;
+    port.hold(message);
+  }
+
   #refused(message: OutgoingMessage, answer: number, now: number): void {
     this.#port?.refused(message.packet, answer);
     this.refusals.refused(message, answer, this.#all(), now);
@@ -269,7 +278,7 @@ export class Outgoing {
       if (packet.qos > 0 && blocked?.has(keyOf(message))) continue;
       const waits = suspect !== undefined && packet.qos > 0 && this.refusals.waitsFor(suspect, message, now);
       if (blocksName(message) && !message.finding) suspect ??= message;
-      if (waits || blocksName(message) || this.#waitsForHeld(message, port))
+      if (waits || blocksName(message) || this.#waitsForHeld(message, port) || this.#hasEarlier(message, port))
         blocked = (blocked ?? new Set()).add(keyOf(message));
       else if (state === 'retrying') continue;
       else if (!port.hasRefusals || !this.#lacksPermit(packet, now)) return message;
@@ -282,9 +291,18 @@ export class Outgoing {
     return undefined;
   }
 
+  /** Whether a held message follows one that has stayed in the window. After a restart, that one's name is unknown. */
+  #hasEarlier({ isHeld, packet: { topic } }: OutgoingMessage, port: OutgoingPort): boolean {
+    const isEarlier = (one: OutgoingMessage): boolean =>
+      one.state === 'awaited' && (one.position === 0 || one.packet.topic === topic)
+        ? port.precedesHeld(one, topic)
+        : precedesHeld(one) && one.packet.topic === topic;
+    return isHeld && this.#all().some(isEarlier);
+  }
+
   /** While the held messages of a busy name are being sent, it must stop adding to them. */
   #waitsForHeld(message: OutgoingMessage, port: OutgoingPort): boolean {
-    if (message.packet.qos === 0 || port.behindHeld(message) !== 'accepted') return false;
+    if (message.packet.qos === 0 || precedesHeld(message) || port.behindHeld(message) !== 'accepted') return false;
     return this.#line.filter(({ isHeld }) => !isHeld).length < MAX_WINDOW / 2;
   }
 
@@ -297,7 +315,9 @@ export class Outgoing {
   #maySend(message: OutgoingMessage, port: OutgoingPort): boolean {
     const { oldest, refusals } = this;
     if (oldest !== undefined) {
-      const hasRoom = this.#inFlight.size < Math.min(port.window, this.#slowWindow) && !refusals.goesAlone(message);
+      const limit = message.packet.qos === 2 && !port.hasRefusals ? MAX_IN_DOUBT : Infinity;
+      const hasRoom =
+        this.#inFlight.size < Math.min(port.window, this.#slowWindow, limit) && !refusals.goesAlone(message);
       return !refusals.goesAlone(oldest) && (message.packet.qos === 0 || hasRoom);
     }
     if (!isSuspect(message)) return true;

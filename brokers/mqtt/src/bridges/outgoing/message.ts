@@ -31,7 +31,7 @@ export interface OutgoingMessage {
   isHeld: boolean;
   /** It was in flight when a connection ended, so the other broker may have it. */
   isInDoubt: boolean;
-  /** It is in doubt, and may have passed before its name was refused. Holding it unasked could deliver it twice. */
+  /** It precedes the held messages with its name, or may have. Holding it could reorder it, or deliver it twice. */
   mustBeResent?: boolean;
   /** A later retained message with its name was sent, and must not be replaced. */
   isSuperseded?: boolean;
@@ -39,6 +39,8 @@ export interface OutgoingMessage {
   strikes: number;
   /** How long the latest of them lasted after it was sent. */
   exposureMs: number;
+  /** The time of its first strike, even if that was forgiven. */
+  struckAt?: number;
   /** Its strikes since another message has passed. */
   proofs: number;
   /** `closing`: it has too many strikes for the link to be the cause. `blamed`: others have passed meanwhile. */
@@ -60,4 +62,8 @@ export function textOf(refusal: Refusal): string {
 /** Any message can be in flight when a link breaks, so one strike says little. */
 export function isSuspect({ strikes }: OutgoingMessage): boolean {
   return strikes > 1;
+}
+
+export function precedesHeld({ mustBeResent, isHeld }: OutgoingMessage): boolean {
+  return mustBeResent === true && !isHeld;
 }

@@ -3,7 +3,14 @@ import { REASON } from '../../codec/reason-codes.ts';
 import { FAILURE } from '../../session/session.ts';
 import { MAX_WINDOW } from '../settings.ts';
 import { Culprits, RULE_COUNT, SMALL_BYTES } from './culprits.ts';
-import { isSuspect, type NameAnswer, type OutgoingMessage, type Refusal, type Verdict } from './message.ts';
+import {
+  isSuspect,
+  type NameAnswer,
+  type OutgoingMessage,
+  precedesHeld,
+  type Refusal,
+  type Verdict,
+} from './message.ts';
 
 /**
  * The strikes after which a message, and not the link, is taken to end connections. It is `known` if others pass while
@@ -14,7 +21,7 @@ const STRIKES = { usual: 16, known: 5, doubtful: 128 };
 const QUICK_MS = { usual: 50, doubtful: 400 };
 /** After this many strikes while nothing passes, the other broker may fail on everything: reconnects slow down. */
 const MAX_QUICK_STRIKES = 128;
-/** How long suspects may fill the window while nothing passes. Then their names are held. */
+/** How long suspects may keep other messages waiting. */
 const JAM_MS = 10_000;
 /** A message of QoS 0, or one that was not authorized, may be the cause if the connection ends within this time. */
 const BLAME_MS = 2000;
@@ -108,7 +115,8 @@ export class Refusals {
     if (message.finding === 'closing' && message.proofs === 0) this.#chooseTest(suspect.topic, line, now);
     const hasProgressed = before === undefined || this.isBeingProven(message);
     const isLikely = isSuspect(message) || this.#streak.strikes > 1 || now < this.#blamedAt + NAME_TIMEOUT_MS;
-    const isQuick = hasProgressed && isLikely && this.#streak.strikes <= MAX_QUICK_STRIKES;
+    const isUseful = this.#streak.strikes <= MAX_QUICK_STRIKES || now < this.#blamedAt + JAM_MS;
+    const isQuick = hasProgressed && isLikely && isUseful;
     const quickMs = QUICK_MS[now < this.#doubtsLinkUntil ? 'doubtful' : 'usual'];
     return { hasProgressed, delayMs: isQuick || this.#test !== undefined ? quickMs : undefined, suspect };
   }
@@ -118,6 +126,30 @@ export class Refusals {
     if (this.#limitMs !== undefined || !this.#culprits.skips(message.packet, now)) return false;
     message.refusal = { answer: 'closed', verdict: 'dead-letter', since: now, accepted: this.#accepted };
     return true;
+  }
+
+  /**
+   * While suspects fill the window and nothing passes: the messages to hold, so that others can show whether the other
+   * broker works. A suspect stays, and so does a QoS 2 message in doubt, which is safe only under its packet id.
+   */
+  makeRoom(line: readonly OutgoingMessage[], now: number): OutgoingMessage[] {
+    if (!this.#isJammed(line, now - JAM_MS)) return [];
+    const own = line.filter(({ isHeld, packet }) => !isHeld && packet.qos > 0);
+    return [...Map.groupBy(own, ({ packet }) => packet.topic).values()].flatMap((all) => {
+      const { strikes = 0, packet: { payload = [] } = {} } = all[0] ?? {};
+      const isLarge = payload.length > this.#culprits.accepted.ever;
+      const from = all.findLastIndex((one) => one.strikes > 0 || (one.isInDoubt && one.packet.qos === 2)) + 1;
+      // a much smaller one stays as a test
+      const to = all.findIndex((one, at) => at >= from && isLarge && 4 * one.packet.payload.length < payload.length);
+      const moved = strikes > 0 || isLarge ? all.slice(from, to < 0 ? undefined : to) : [];
+      for (const one of moved.length > 0 ? all.slice(0, from) : []) one.mustBeResent = true;
+      return moved;
+    });
+  }
+
+  #isJammed(all: readonly OutgoingMessage[], since: number): boolean {
+    const isStuck = this.#streak.strikes >= STRIKES.usual && this.#streak.since <= since;
+    return isStuck && all.filter(({ isHeld }) => !isHeld).length >= CROWD;
   }
 
   mayOvertake(message: OutgoingMessage, now: number): boolean {
@@ -130,7 +162,8 @@ export class Refusals {
   }
 
   /** A large message may share the suspect's fault. It waits for the finding, unless nothing passes instead. */
-  waitsFor({ packet: { payload } }: OutgoingMessage, message: OutgoingMessage, now: number): boolean {
+  waitsFor({ packet: { payload }, struckAt = 0 }: OutgoingMessage, message: OutgoingMessage, now: number): boolean {
+    if (now - struckAt > JAM_MS) return false;
     if (this.#streak.strikes >= STRIKES.usual || now < this.#doubtsLinkUntil || isSuspect(message)) return false;
     const { ever } = this.#culprits.accepted;
     return payload.length > ever && message.packet.payload.length > Math.max(ever, payload.length / 4);
@@ -164,7 +197,7 @@ export class Refusals {
     const limit = Math.min(...failed.filter((bytes) => bytes > SMALL_BYTES));
     const rank = ({ finding, strikes, packet }: OutgoingMessage): number =>
       finding ? strikes : +(packet.payload.length >= limit || this.#culprits.isTooLarge(packet));
-    const [message] = later.sort((a, b) => rank(a) - rank(b));
+    const [message] = later.sort((a, b) => rank(a) - rank(b) || +precedesHeld(b) - +precedesHeld(a));
     this.#test = message && { message, until: now + TEST_WITHIN_MS };
   }
 
@@ -187,11 +220,12 @@ export class Refusals {
 
   #strike(message: OutgoingMessage, all: readonly OutgoingMessage[], now: number): void {
     if (message.strikes === 0) this.#culprits.accepted.lately = SMALL_BYTES;
+    message.struckAt ??= now;
     if (this.#streak.strikes++ === 0) this.#streak.since = now;
     message.exposureMs = now - message.at > MAX_EXPOSURE_MS ? 0 : now - message.at;
     if (this.#isOvertaken(message) || (message.finding && message.proofs > 0)) message.proofs++;
     const isExpected = now < this.#blamedAt + NAME_TIMEOUT_MS || this.#culprits.of(message.packet) !== undefined;
-    const isKnown = message.proofs > 0 && isExpected;
+    const isKnown = (message.proofs > 0 && isExpected) || this.#culprits.isNearLimit(message.packet);
     const needed = STRIKES[now < this.#doubtsLinkUntil ? 'doubtful' : isKnown ? 'known' : 'usual'];
     if (++message.strikes < needed || message.finding === 'blamed') return;
     message.finding = isKnown || message.proofs >= PROOFS ? 'blamed' : 'closing';
@@ -206,9 +240,10 @@ export class Refusals {
     const forMs = now - (message.refusal?.since ?? now);
     if (ABOUT_PAYLOAD.includes(answer)) return 'dead-letter';
     if (answer === REASON.notAuthorized) return 'hold';
-    // holding its name frees the window, so that another name can show whether the other broker works
-    const isJammed = this.#streak.strikes >= STRIKES.usual && now - this.#streak.since >= JAM_MS && all.length >= CROWD;
-    if (answer === 'closed' && isJammed && isSuspect(message) && !isHeld && finding !== 'blamed') return 'hold';
+    const mayHold = !isHeld && !message.mustBeResent;
+    // the suspects of many names fill the window by themselves
+    const isJammed = packet.qos === 1 && mayHold && isSuspect(message) && this.#isJammed(all, now - 2 * JAM_MS);
+    if (answer === 'closed' && isJammed && finding !== 'blamed') return 'hold';
     if (answer === 'closed' && finding === undefined) return 'retry';
     if (this.#limitMs !== undefined && forMs >= this.#limitMs) return 'dead-letter';
     const [isLate, isOvertaken] = [forMs >= NAME_TIMEOUT_MS, this.#isOvertaken(message)];
@@ -216,7 +251,7 @@ export class Refusals {
       const ofName = all.filter((other) => other.packet.topic === topic);
       const { bytes, count = 0 } = this.#culprits.of(packet) ?? {};
       // holding its name spaces the attempts, each of which interrupts all names
-      if (!isHeld && (bytes === 0 ? count >= RULE_COUNT : this.#limitMs !== undefined && ofName.length >= CROWD))
+      if (mayHold && (bytes === 0 ? count >= RULE_COUNT : this.#limitMs !== undefined && ofName.length >= CROWD))
         return 'hold';
       if (finding === 'blamed') return this.#limitMs === undefined ? 'dead-letter' : 'retry';
       // the next attempt brings the later held messages, one of which can show whether the other broker accepts any
