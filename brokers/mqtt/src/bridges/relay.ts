@@ -318,6 +318,7 @@ export class Relay {
       ping: () => this.#remote.write(PINGREQ),
       behindHeld: (message) => this.#behindHeld(message),
       precedesHeld: ({ original }, name) => this.#options.held.isBefore(name, this.#local.placeOf(original.packetId)),
+      isCatchingUp: (name) => this.#retries.isCatchingUp(name),
       accepted: () => counters.forwarded.out.value++,
       refused: ({ topic }, reason) =>
         report(`the other broker did not accept a message for ${topic.slice(0, 200)}: ${reasonText(reason)}`),

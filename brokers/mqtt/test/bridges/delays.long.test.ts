@@ -142,3 +142,18 @@ test.each([-1, 200, 300])('QoS 2 messages arrive once and in order after a jam (
   const byName = (all) => Object.groupBy(all, (one) => one.split(' ')[0]);
   expect(byName(delivered)).toEqual(byName(sent));
 });
+
+test('an oversized message is given up on a link that keeps failing by itself', async () => {
+  const random = new SeededRandom(1);
+  const each = async (peer) => {
+    peer.cuts = () => random.next() < 0.02;
+  };
+  const { dead } = await run(
+    [
+      { name: 'a', bytes: 5000, count: 1 },
+      { ...SMALL, ticks: 50 },
+    ],
+    { seconds: 400, each },
+  );
+  expect(dead).toMatchObject([{ stream: 0 }]);
+});

@@ -40,6 +40,7 @@ function play(
       ping: () => wire.push('ping'),
       behindHeld: () => undefined,
       precedesHeld: () => false,
+      isCatchingUp: () => false,
       accepted() {},
       refused() {},
       hold: store(result.held),

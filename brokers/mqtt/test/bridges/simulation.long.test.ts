@@ -31,10 +31,13 @@ test('QoS 2 messages that passed unanswered are not repeated when their name is 
   await closeWorlds();
 });
 
-test('messages that stay in the window do not wait for the later ones that were held', async () => {
-  await simulate(1213);
-  await closeWorlds();
-});
+test.each([1213, 2236, 2896, 6019])(
+  'messages that stay in a jam keep their order with held ones: seed %i',
+  async (seed) => {
+    await simulate(seed);
+    await closeWorlds();
+  },
+);
 
 test.each([
   ['a link that stays up', 1],

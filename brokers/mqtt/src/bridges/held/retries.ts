@@ -34,6 +34,7 @@ export class HeldRetries {
   /** The settlements for the next append. */
   #unwritten: { readonly all: HeldMessage[]; readonly written: Promise<void> } | undefined;
   #written: Promise<void> = Promise.resolve();
+  readonly #caughtUp = new WeakSet<HeldQueue>();
 
   constructor(options: HoldOptions, events: RetryEvents) {
     this.#options = options;
@@ -66,6 +67,16 @@ export class HeldRetries {
   isBlocked({ key, offset }: HeldMessage): boolean {
     const queue = this.#options.held.queues.holding(key, offset);
     return typeof queue?.answer === 'object' && offset > queue.from;
+  }
+
+  /** After a restart, the local session reads its unanswered messages of QoS 1 from the log again. */
+  isCatchingUp(name: string): boolean {
+    const queue = this.#options.held.queues.of(name);
+    if (queue?.source === undefined || this.#caughtUp.has(queue)) return false;
+    const [id, index, offset] = queue.source;
+    const { next } = this.#options.local.positions();
+    if (!next.some((place) => place[0] === id && place[1] === index && place[2] < offset)) this.#caughtUp.add(queue);
+    return !this.#caughtUp.has(queue);
   }
 
   /** The other broker has ended the connection on a refusal, so each attempt interrupts all names. */

@@ -39,6 +39,8 @@ export interface OutgoingPort {
   /** If earlier messages with its name are held: the answer to the latest attempt at those. */
   behindHeld(message: OutgoingMessage): 'refused' | 'accepted' | 'unknown' | undefined;
   precedesHeld(message: OutgoingMessage, name: string): boolean;
+  /** Whether the local session has yet to offer messages from before the held ones with this name. */
+  isCatchingUp(name: string): boolean;
   accepted(): void;
   refused(packet: Publish, reason: number): void;
   /** A message of QoS 0 was not sent before the connection ended. */
@@ -84,7 +86,9 @@ export class Outgoing {
 
   /** When {@link pump} is due without another event. */
   wakeAt(now: number): number {
-    return Math.min(...this.#line.flatMap(({ state, at }) => (state === 'retrying' && at > now ? at : [])));
+    const times = this.#line.flatMap(({ state, at }) => (state === 'retrying' && at > now ? at : []));
+    // the local session does not say when it has caught up
+    return Math.min(...times, this.#line.some(({ isHeld }) => isHeld) ? now + RETRY_MS : Infinity);
   }
 
   /** Whether the message waits for a retry, or behind one that does. */
@@ -121,7 +125,7 @@ export class Outgoing {
     Object.assign(message, { state: 'queued', original, packet: current, isHeld });
     if (!isReturned) message.position = ++this.#positions;
     else message.refusal = undefined;
-    message.mustBeResent ||= message.isInDoubt && this.#port?.precedesHeld(message, original.topic) === true;
+    message.mustBeResent ||= !isHeld && this.#port?.precedesHeld(message, original.topic) === true;
     if (original.qos > 0) this.#messages.set(original.packetId, message);
     if (packet === undefined) this.#end(message);
     else if (packet === 'too_large') this.#refused(message, REASON.packetTooLarge, now);
@@ -138,7 +142,7 @@ export class Outgoing {
     const port = this.#port;
     if (port === undefined) return false;
     this.#queueDue(now);
-    for (const message of this.refusals.makeRoom(this.#line, now)) this.#hold(message, port);
+    for (const message of this.refusals.makeRoom(this.#line, this.#messages, now)) this.#hold(message, port);
     while (port.isWritable()) {
       const message = this.#proof?.message ?? this.#next(port, now);
       if (message === undefined)
@@ -297,7 +301,7 @@ export class Outgoing {
       one.state === 'awaited' && (one.position === 0 || one.packet.topic === topic)
         ? port.precedesHeld(one, topic)
         : precedesHeld(one) && one.packet.topic === topic;
-    return isHeld && this.#all().some(isEarlier);
+    return isHeld && (port.isCatchingUp(topic) || this.#all().some(isEarlier));
   }
 
   /** While the held messages of a busy name are being sent, it must stop adding to them. */

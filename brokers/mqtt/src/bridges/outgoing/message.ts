@@ -39,8 +39,8 @@ export interface OutgoingMessage {
   strikes: number;
   /** How long the latest of them lasted after it was sent. */
   exposureMs: number;
-  /** The time of its first strike, even if that was forgiven. */
-  struckAt?: number;
+  /** The number of all its strikes and the time of the first, including those that were forgiven. */
+  record?: { readonly at: number; strikes: number };
   /** Its strikes since another message has passed. */
   proofs: number;
   /** `closing`: it has too many strikes for the link to be the cause. `blamed`: others have passed meanwhile. */

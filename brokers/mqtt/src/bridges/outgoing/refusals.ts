@@ -112,7 +112,7 @@ export class Refusals {
       return { hasProgressed: true, isDenial: true, suspect };
     if (verdict === 'dead-letter') return { hasProgressed: true, delayMs: QUICK_MS.usual, suspect };
     if (message === test) return { suspect };
-    if (message.finding === 'closing' && message.proofs === 0) this.#chooseTest(suspect.topic, line, now);
+    if (message.finding === 'closing' && message.proofs === 0) this.#chooseTest(message, line, now);
     const hasProgressed = before === undefined || this.isBeingProven(message);
     const isLikely = isSuspect(message) || this.#streak.strikes > 1 || now < this.#blamedAt + NAME_TIMEOUT_MS;
     const isUseful = this.#streak.strikes <= MAX_QUICK_STRIKES || now < this.#blamedAt + JAM_MS;
@@ -132,19 +132,30 @@ export class Refusals {
    * While suspects fill the window and nothing passes: the messages to hold, so that others can show whether the other
    * broker works. A suspect stays, and so does a QoS 2 message in doubt, which is safe only under its packet id.
    */
-  makeRoom(line: readonly OutgoingMessage[], now: number): OutgoingMessage[] {
+  makeRoom(
+    line: readonly OutgoingMessage[],
+    byId: ReadonlyMap<number, OutgoingMessage>,
+    now: number,
+  ): OutgoingMessage[] {
     if (!this.#isJammed(line, now - JAM_MS)) return [];
+    // one that is not offered again yet may have to stay
+    if ([...byId.values()].some(({ state, isHeld }) => state === 'awaited' && !isHeld)) return [];
     const own = line.filter(({ isHeld, packet }) => !isHeld && packet.qos > 0);
     return [...Map.groupBy(own, ({ packet }) => packet.topic).values()].flatMap((all) => {
-      const { strikes = 0, packet: { payload = [] } = {} } = all[0] ?? {};
-      const isLarge = payload.length > this.#culprits.accepted.ever;
-      const from = all.findLastIndex((one) => one.strikes > 0 || (one.isInDoubt && one.packet.qos === 2)) + 1;
+      const [first] = all;
+      if (!first || (first.strikes === 0 && first.packet.payload.length <= this.#culprits.accepted.ever)) return [];
+      const from =
+        all.findLastIndex((one) => one.strikes > 0 || one.mustBeResent || (one.isInDoubt && one.packet.qos === 2)) + 1;
       // a much smaller one stays as a test
-      const to = all.findIndex((one, at) => at >= from && isLarge && 4 * one.packet.payload.length < payload.length);
-      const moved = strikes > 0 || isLarge ? all.slice(from, to < 0 ? undefined : to) : [];
+      const to = all.findIndex((one, at) => at >= from && this.#isMuchSmaller(one, first));
+      const moved = all.slice(from, to < 0 ? undefined : to);
       for (const one of moved.length > 0 ? all.slice(0, from) : []) one.mustBeResent = true;
       return moved;
     });
+  }
+
+  #isMuchSmaller(one: OutgoingMessage, { packet: { payload } }: OutgoingMessage): boolean {
+    return payload.length > this.#culprits.accepted.ever && 4 * one.packet.payload.length < payload.length;
   }
 
   #isJammed(all: readonly OutgoingMessage[], since: number): boolean {
@@ -162,8 +173,8 @@ export class Refusals {
   }
 
   /** A large message may share the suspect's fault. It waits for the finding, unless nothing passes instead. */
-  waitsFor({ packet: { payload }, struckAt = 0 }: OutgoingMessage, message: OutgoingMessage, now: number): boolean {
-    if (now - struckAt > JAM_MS) return false;
+  waitsFor({ packet: { payload }, record }: OutgoingMessage, message: OutgoingMessage, now: number): boolean {
+    if (now - (record?.at ?? 0) > JAM_MS) return false;
     if (this.#streak.strikes >= STRIKES.usual || now < this.#doubtsLinkUntil || isSuspect(message)) return false;
     const { ever } = this.#culprits.accepted;
     return payload.length > ever && message.packet.payload.length > Math.max(ever, payload.length / 4);
@@ -191,13 +202,18 @@ export class Refusals {
   }
 
   /** The next message in order, unless that ends connections too, or is as large as one that has failed. */
-  #chooseTest(name: string, line: readonly OutgoingMessage[], now: number): void {
-    const later = line.filter(({ packet }) => packet.topic === name && packet.qos > 0);
+  #chooseTest(suspect: OutgoingMessage, line: readonly OutgoingMessage[], now: number): void {
+    const isEarly = ({ isHeld, mustBeResent }: OutgoingMessage): boolean => isHeld || mustBeResent === true;
+    const later = line
+      .filter(({ packet }) => packet.topic === suspect.packet.topic && packet.qos > 0)
+      .filter((one) => !isEarly(suspect) || isEarly(one) || this.#isMuchSmaller(one, suspect));
     const failed = later.flatMap(({ strikes, packet }) => (strikes > 0 ? packet.payload.length : []));
     const limit = Math.min(...failed.filter((bytes) => bytes > SMALL_BYTES));
     const rank = ({ finding, strikes, packet }: OutgoingMessage): number =>
       finding ? strikes : +(packet.payload.length >= limit || this.#culprits.isTooLarge(packet));
-    const [message] = later.sort((a, b) => rank(a) - rank(b) || +precedesHeld(b) - +precedesHeld(a));
+    const [message] = later.sort(
+      (a, b) => rank(a) - rank(b) || +precedesHeld(b) - +precedesHeld(a) || +b.isHeld - +a.isHeld,
+    );
     this.#test = message && { message, until: now + TEST_WITHIN_MS };
   }
 
@@ -220,14 +236,16 @@ export class Refusals {
 
   #strike(message: OutgoingMessage, all: readonly OutgoingMessage[], now: number): void {
     if (message.strikes === 0) this.#culprits.accepted.lately = SMALL_BYTES;
-    message.struckAt ??= now;
+    message.record ??= { at: now, strikes: 0 };
     if (this.#streak.strikes++ === 0) this.#streak.since = now;
     message.exposureMs = now - message.at > MAX_EXPOSURE_MS ? 0 : now - message.at;
     if (this.#isOvertaken(message) || (message.finding && message.proofs > 0)) message.proofs++;
     const isExpected = now < this.#blamedAt + NAME_TIMEOUT_MS || this.#culprits.of(message.packet) !== undefined;
     const isKnown = (message.proofs > 0 && isExpected) || this.#culprits.isNearLimit(message.packet);
     const needed = STRIKES[now < this.#doubtsLinkUntil ? 'doubtful' : isKnown ? 'known' : 'usual'];
-    if (++message.strikes < needed || message.finding === 'blamed') return;
+    // a link that often fails by itself would forgive them forever
+    const isPersistent = ++message.record.strikes > STRIKES.doubtful;
+    if (++message.strikes < (isPersistent ? 2 : needed) || message.finding === 'blamed') return;
     message.finding = isKnown || message.proofs >= PROOFS ? 'blamed' : 'closing';
     if (message.finding !== 'blamed') return;
     this.#blamedAt = now;
