@@ -58,6 +58,8 @@ test('every feature is tried', () => {
     // in batch-limits.long.test.ts
     'split-values',
     'trims-in-place',
+    // in snapshot/topic-restore.long.test.ts
+    'kept-segments',
   ];
   expect(tried.sort()).toEqual(Object.keys(FEATURES).sort());
 });

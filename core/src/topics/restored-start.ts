@@ -6,6 +6,8 @@ import type { Shard, ShardOffsets, Topic } from '../adapter.ts';
 
 const ANNOTATION = 'robust.restored';
 const STARTS_ANNOTATION = 'robust.restored-from';
+/** The id of the topic from whose snapshot this one was restored into a running cluster. */
+export const ORIGINAL_ANNOTATION = 'robust.original';
 
 /**
  * Marks a topic as restored. `nextOffsets` has each shard's offset for the first record after the restore.
@@ -43,4 +45,9 @@ export function restoredStartOf(
 /** By shard: the offset that follows its restored records. Empty unless the topic was restored from an archive. */
 export function restoredEndsOf(topic: Pick<Topic, 'annotations'>): readonly number[] {
   return JSON.parse(topic.annotations?.[ANNOTATION] ?? '[]');
+}
+
+/** Where a subscription starts in a topic that is newer than itself. It has seen a restored topic's records before. */
+export function firstNewOffset({ topic, index }: Pick<Shard, 'topic' | 'index'>): number {
+  return topic.annotations?.[ORIGINAL_ANNOTATION] === undefined ? 0 : (restoredEndsOf(topic)[index] ?? 0);
 }

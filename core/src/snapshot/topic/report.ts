@@ -31,7 +31,7 @@ export function reportOn(
     ...missing.slice(0, MAX_NAMED),
     missing.length > MAX_NAMED && `${missing.length - MAX_NAMED} more ranges of offsets`,
     saved.shards.some(({ openFrom }) => openFrom !== undefined) && 'transactions that were open at the snapshot',
-    'the positions of queues, RocketMQ groups and MQTT sessions',
+    'other positions. Queues and RocketMQ groups start at the first record, and MQTT sessions after the last',
     hold && `the definition of ${hold.name}. Its messages wait until it is declared again`,
     tableSettingsOf(saved.settings) &&
       `its table. To start a new one: robust-server topic alter ${row.name} --table-to STORE`,

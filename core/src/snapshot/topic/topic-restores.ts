@@ -15,7 +15,7 @@ import { errorToJson, isStorageError, RobustError, StorageError } from '../../ru
 import { isInternal } from '../../settings/internal.ts';
 import { mergeOverrides } from '../../settings/settings.ts';
 import type { InternalStorage } from '../../storage/interface.ts';
-import { restoreAnnotations } from '../../topics/restored-start.ts';
+import { ORIGINAL_ANNOTATION, restoreAnnotations } from '../../topics/restored-start.ts';
 import { deletingKey, restoringKey, type TopicRow, topicCodec, topicKey, topicOf } from '../../topics/table.ts';
 import { SnapshotFolder } from '../folder.ts';
 import type { SavedTopic } from '../format.ts';
@@ -221,7 +221,9 @@ export class TopicRestores {
       const ends = await writeShards({ ...shards, environment: this.#environment, folder, job, topic, signal });
       const notes = [...(await restoreState(found, topic, false)), ...job.value.notes];
       for (const owner of holds.owners()) await owner.beforeCreate(name);
-      const overrides = mergeOverrides(row.overrides, { annotations: restoreAnnotations(ends) });
+      const overrides = mergeOverrides(row.overrides, {
+        annotations: { ...restoreAnnotations(ends), [ORIGINAL_ANNOTATION]: from.id },
+      });
       const puts = [
         { key: topicKey(name), value: topicCodec.encode({ ...row, overrides }) },
         { key: liveKey(id), value: new Uint8Array(0) },

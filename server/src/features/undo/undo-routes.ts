@@ -1,7 +1,7 @@
 import { TEMPORARY_ANNOTATION, withSharing } from '@robustmq/broker-common/internal';
 import { hasRole, RobustError, type TopicOverrides } from '@robustmq/core';
 import { topicOverrides } from '@robustmq/core/config';
-import { isInternal, KeptSegments, servicesOf } from '@robustmq/core/internal';
+import { isInternal, KeptSegments, ORIGINAL_ANNOTATION, servicesOf } from '@robustmq/core/internal';
 import type { TopicRestore, TopicRestores } from '@robustmq/core/internal/snapshot';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
@@ -142,6 +142,9 @@ function previewRoutes(app: FastifyInstance, context: AdminContext): void {
       const [storage, snapshots] = [context.storage(), context.services.get(NodeSnapshots)];
       const { newestFirst } = await import('@robustmq/core/internal/snapshot');
       const found = new Map<string, DeletedTopicJson>();
+      const present = new Set(
+        [...storage.topics()].flatMap(({ id, annotations }) => [id, annotations?.[ORIGINAL_ANNOTATION]]),
+      );
       await snapshots.withStore(clientGoneSignal(reply, context.clock), async (store) => {
         for await (const { manifest, topics } of newestFirst(store, {
           ...storage.environment,
@@ -151,7 +154,7 @@ function previewRoutes(app: FastifyInstance, context: AdminContext): void {
           for (const { id, name, overrides } of topics)
             if (
               !found.has(id) &&
-              !storage.topicById(id) &&
+              !present.has(id) &&
               !overrides.annotations?.[TEMPORARY_ANNOTATION] &&
               !isInternal(name)
             )

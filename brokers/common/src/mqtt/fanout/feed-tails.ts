@@ -1,4 +1,5 @@
 import type { Shard, StoredRecord, Topic, TopicEvent } from '@robustmq/core';
+import { firstNewOffset } from '@robustmq/core/internal';
 import { omissionsIn } from '../../log/omissions.ts';
 import { shardKey } from '../../log/shard-key.ts';
 import { TailReader, type TailStart } from '../../log/tail-reader.ts';
@@ -143,7 +144,7 @@ export class FeedTails {
       const id = shardKey(shard);
       let tail = this.#tails.get(id);
       if (tail === undefined) {
-        const reader = new TailReader(shard, start, {
+        const reader = new TailReader(shard, start || firstNewOffset(shard), {
           ...this.#options,
           omitted: omissionsIn(this.#options.storage, shard),
           records: (from, records, next) => this.#events.records(from, records, next),

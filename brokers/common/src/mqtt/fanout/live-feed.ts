@@ -1,4 +1,5 @@
 import { type Counter, Pace, type Shard, type StoredRecord, sleep } from '@robustmq/core';
+import { firstNewOffset } from '@robustmq/core/internal';
 import { offsetAfterTrim } from '../../log/read-shard.ts';
 import { shardKey } from '../../log/shard-key.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
@@ -171,7 +172,7 @@ export class LiveFeed {
       inbox.setStartEpochs(subscription.filter, subscription.startEpochs);
       inbox.setLateHistory(subscription.filter, subscription.lateHistory);
     }
-    for (const reader of tails) inbox.resume(reader, positionOf(reader.shard) ?? 0);
+    for (const reader of tails) inbox.resume(reader, positionOf(reader.shard) || firstNewOffset(reader.shard));
     for (const subscription of subscriptions)
       for (const [shard, start] of startOf?.(subscription) ?? []) {
         const reader = this.#tails.ofShard(shard);
@@ -212,7 +213,7 @@ export class LiveFeed {
     for (const filter of inbox.subscriptions.keys()) inbox.setStartEpochs(filter, epochs);
     for (const [filter, subscription] of inbox.subscriptions)
       for (const reader of this.#tails.ofFilter(filter)) {
-        const from = positions.get(reader.shard) ?? 0;
+        const from = positions.get(reader.shard) || firstNewOffset(reader.shard);
         if (!reader.stopped && inbox.isPast(reader, from)) inbox.rewind(reader, from, subscription);
       }
   }

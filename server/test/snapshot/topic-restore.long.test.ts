@@ -1,0 +1,264 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import amqp from 'amqplib';
+import mqtt from 'mqtt';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { connectKafka } from '../../../test/access/kafka-client.ts';
+import { connectionTo, withStore } from '../engine-stores.ts';
+import { command, portOf, urlOf } from '../node-fixture.ts';
+import { append, nextSnapshot, recordsOf, Site } from './site.ts';
+
+vi.setConfig({ testTimeout: 120_000 });
+const POLL = { timeout: 30_000, interval: 200 };
+const SETS = ['snapshots.dir=./snapshots', 'snapshots.every=1s', 'storage.maintenanceIntervalMs=200ms'];
+const inBucket = (store) => [...SETS, `engines.lake=${JSON.stringify({ ...connectionTo(store), bucket: 'archive' })}`];
+const RECORDS = ['0 a', '1 b', '2 c'];
+
+async function backedUp(sets = SETS, flags = '', prepare = async (_node) => {}) {
+  const site = await Site.open(sets);
+  const node = await site.start();
+  await run(node, `topic create orders ${flags}`);
+  await append(node, 'orders', ['a', 'b', 'c']);
+  await prepare(node);
+  return { site, node, ...(await nextSnapshot(node)) };
+}
+
+async function run(node, line) {
+  const { code, out, error } = await command(line.trim().split(' '), { node });
+  expect({ line, code, error: code === 0 ? '' : error }).toEqual({ line, code: 0, error: '' });
+  return out + error;
+}
+
+async function api(node, request, json?, user?) {
+  const [method, path] = request.split(' ');
+  const headers = {
+    ...(json && { 'content-type': 'application/json' }),
+    ...(user && { authorization: `Basic ${btoa(`${user}:a-secret-word`)}` }),
+  };
+  const response = await fetch(urlOf(node) + path, { method, headers, body: JSON.stringify(json) });
+  return { status: response.status, body: await response.json().catch(() => undefined) };
+}
+
+async function kafkaOf(node) {
+  const client = await connectKafka({ kafka: portOf(node, 'kafka') });
+  onTestFinished(() => client.close());
+  const find = (groupId) => client.call('FindCoordinator', { coordinatorKeys: [groupId] });
+  return {
+    async commit(groupId, name, committedOffset) {
+      const topics = [{ name, partitions: [{ partitionIndex: 0, committedOffset }] }];
+      await find(groupId);
+      await client.call('OffsetCommit', { groupId, generationIdOrMemberEpoch: -1, topics }, { version: 8 });
+    },
+    async position(groupId, name) {
+      const request = { groupId, topics: [{ name, partitionIndexes: [0] }] };
+      await find(groupId);
+      return (await client.call('OffsetFetch', request, { version: 7 })).topics[0].partitions[0].committedOffset;
+    },
+  };
+}
+
+test.each(['local', 'journal', 'memory'])(
+  'a deleted topic on %s comes back with the command that its deletion names',
+  async (engine) => {
+    const sets = [...SETS, ...(engine === 'journal' ? ['engines.journal={"use":"journal","replicas":1}'] : [])];
+    const { site, node } = await backedUp(sets, `--engine ${engine} --retention 3d`);
+    expect(await run(node, 'topic delete orders --dry-run')).toContain('could be deleted.\nThis deletes 3 records');
+    const [, line] = /can bring them back: robust-server (.*)/.exec(await run(node, 'topic delete orders'));
+    expect((await api(node, 'GET /api/v1/deleted-topics')).body.topics).toMatchObject([{ name: 'orders' }]);
+    expect(await run(node, `${line} --dry-run`)).toMatch(/could be restored from snapshot .*: 3 records/);
+    expect(node.storage.topic('orders')).toBeUndefined();
+    expect(await run(node, line)).toContain('Not restored: records and changes from after the snapshot.');
+    expect(await recordsOf(node, 'orders')).toEqual(RECORDS);
+    expect((await api(node, 'GET /api/v1/deleted-topics')).body.topics).toEqual([]);
+    await node.stop();
+    const again = await site.start();
+    expect(again.storage.topic('orders').settings.retention.ms).toBe(3 * 86_400_000);
+    expect(await recordsOf(again, 'orders')).toEqual(RECORDS);
+  },
+);
+
+test('a bucket topic is kept, shown in status and cost, and restored; --erase gives it up', () =>
+  withStore(async (store) => {
+    const { node } = await backedUp(inBucket(store), '--engine lake', async (node) => {
+      await node.storage.shard(node.storage.topic('orders'), 0).log.rollNow();
+      await new Promise((resolve) => setTimeout(resolve, 6000));
+    });
+    await run(node, 'topic delete orders');
+    await expect.poll(() => run(node, 'status'), POLL).toMatch(/stores keep \d+B of deleted records/);
+    expect(await run(node, 'cost')).toMatch(/for scheduled snapshots|for snapshots/);
+    expect(node.metrics.sums('robust_backup_kept_bytes', '').get('')).toBeGreaterThan(0);
+    await run(node, 'topic restore orders --as copy');
+    expect(await recordsOf(node, 'copy')).toEqual(RECORDS);
+    expect((await command(['rollback', 'check', '6e520497'], { node })).out).toMatch(
+      /kept-segments|shared by restored/,
+    );
+    expect(await run(node, 'topic delete copy --erase')).toContain('Records that snapshots have copied stay');
+    await run(node, 'topic delete orders --erase');
+    await expect.poll(() => run(node, 'status'), POLL).not.toContain('stores keep');
+    expect(await run(node, 'topic restore orders --dry-run')).toContain('offsets 0-2 of shard 0');
+  }));
+
+test('a retention without a unit warns, and the commands in its output undo it', async () => {
+  const { node } = await backedUp(SETS, '--retention 3d');
+  const planned = await run(node, 'topic alter orders --retention 30 --dry-run');
+  expect(planned).toMatch(/retention.ms changes from 3d to 30ms\.\nThis deletes up to 3 records/);
+  expect(await run(node, 'topic alter orders --retention 30d --dry-run')).toContain('No stored record goes now.');
+  const out = await run(node, 'topic alter orders --retention 30');
+  await expect.poll(() => recordsOf(node, 'orders'), POLL).toEqual([]);
+  await run(node, /old value back: robust-server (.*)/.exec(out)[1]);
+  await run(node, /can bring them back: robust-server (.*)/.exec(out)[1]);
+  expect(node.storage.topic('orders').settings.retention.ms).toBe(3 * 86_400_000);
+  expect(await recordsOf(node, 'orders-before')).toEqual(RECORDS);
+});
+
+test('a deletion says which records no backup has', async () => {
+  const site = await Site.open([]);
+  const bare = await site.start();
+  await run(bare, 'topic create orders');
+  await append(bare, 'orders', ['a']);
+  expect(await run(bare, 'topic delete orders --dry-run')).toContain('no snapshot location is configured');
+  const node = await site.start('other', ['snapshots.dir=./snapshots']);
+  await run(node, 'topic create orders');
+  await append(node, 'orders', ['a']);
+  expect(await run(node, 'topic delete orders --dry-run')).toContain('No backup can bring them back');
+  await site.create(node, 'manual');
+  await append(node, 'orders', ['b', 'c']);
+  expect(await run(node, 'topic delete orders')).toContain('bring back all but the newest 2 records');
+  await run(node, 'topic restore orders');
+  expect(await recordsOf(node, 'orders')).toEqual(['0 a']);
+});
+
+test('Kafka groups get their positions back, and their lag leaves out the gap', async () => {
+  const { node } = await backedUp(SETS, '', async (node) => (await kafkaOf(node)).commit('billing', 'orders', 2));
+  const kafka = await kafkaOf(node);
+  await run(node, 'topic delete orders');
+  expect(await run(node, 'topic restore orders')).toContain('With the positions of 1 Kafka group: billing.');
+  await run(node, 'topic restore orders --as copy');
+  expect([await kafka.position('billing', 'orders'), await kafka.position('billing', 'copy')]).toEqual([2, 2]);
+  await append(node, 'orders', ['d']);
+  await run(node, 'topic delete copy');
+  expect(JSON.parse(await run(node, 'group describe billing --json'))).toMatchObject({ lag: { records: 2 } });
+});
+
+test('deleted schemas come back under their ids', async () => {
+  const schema = JSON.stringify({ type: 'record', name: 'Order', fields: [{ name: 'id', type: 'long' }] });
+  let id = 0;
+  const { node } = await backedUp(SETS, '', async (node) => {
+    ({ id } = (await api(node, 'POST /subjects/orders-value/versions', { schema })).body);
+  });
+  for (const query of ['', '?permanent=true'])
+    expect((await api(node, `DELETE /subjects/orders-value${query}`)).status).toBe(200);
+  await run(node, 'topic delete orders');
+  expect(await run(node, 'topic restore orders')).toContain('With the deleted schemas of orders-value.');
+  expect((await api(node, 'GET /subjects/orders-value/versions/latest')).body).toMatchObject({ id, version: 1 });
+});
+
+test('an MQTT subscriber gets the new messages of a restored topic, and not the old ones again', async () => {
+  const site = await Site.open(SETS);
+  const node = await site.start();
+  const connect = async (options = {}) => {
+    const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${portOf(node, 'mqtt')}`, options);
+    onTestFinished(() => client.endAsync(true));
+    return client;
+  };
+  const [online, offline] = [await connect(), await connect({ clientId: 'offline', clean: false })];
+  const got = { online: [], offline: [], shared: [] };
+  online.on('message', (_, payload) => got.online.push(`${payload}`));
+  await online.subscribeAsync('#', { qos: 1 });
+  const member = await connect();
+  member.on('message', (_, payload) => got.shared.push(`${payload}`));
+  await member.subscribeAsync('$share/g/#', { qos: 1 });
+  await online.publishAsync('orders/1', 'old', { qos: 1 });
+  await offline.subscribeAsync('#', { qos: 1 });
+  await offline.endAsync();
+  const [{ name }] = [...node.storage.topics()].filter(({ internal }) => !internal);
+  await nextSnapshot(node);
+  await run(node, `topic delete ${name}`);
+  await run(node, `topic restore ${name}`);
+  await run(node, `topic restore ${name} --as copy`);
+  await online.publishAsync('orders/1', 'new', { qos: 1 });
+  const back = mqtt.connect(`mqtt://127.0.0.1:${portOf(node, 'mqtt')}`, { clientId: 'offline', clean: false });
+  onTestFinished(() => back.endAsync(true));
+  back.on('message', (_, payload) => got.offline.push(`${payload}`));
+  await expect.poll(() => got.offline.includes('new'), POLL).toBe(true);
+  await online.publishAsync('orders/1', 'last', { qos: 1 });
+  await expect
+    .poll(() => got, POLL)
+    .toEqual({ online: ['old', 'new', 'last'], offline: ['new', 'last'], shared: ['old', 'new', 'last'] });
+});
+
+test("an AMQP queue's messages come back once it is declared again", async () => {
+  const site = await Site.open([...SETS, 'brokers.amqp.port=0']);
+  const node = await site.start();
+  const connection = await amqp.connect(`amqp://127.0.0.1:${portOf(node, 'amqp')}`);
+  onTestFinished(() => connection.close());
+  const channel = await connection.createConfirmChannel();
+  await channel.assertQueue('jobs');
+  for (const body of ['a', 'b']) channel.sendToQueue('jobs', Buffer.from(body), { persistent: true });
+  await channel.waitForConfirms();
+  await nextSnapshot(node);
+  const queue = { kind: 'amqp', name: 'jobs', vhost: '/', validateOnly: true };
+  expect((await api(node, 'POST /api/v1/backlogs/purge', queue)).body).toEqual({ purged: 2 });
+  expect(await channel.deleteQueue('jobs')).toEqual({ messageCount: 2 });
+  await expect.poll(() => node.storage.topic('jobs'), POLL).toBeUndefined();
+  expect(await run(node, 'topic restore jobs')).toContain('Not restored: the definition of');
+  expect(await channel.assertQueue('jobs')).toMatchObject({ messageCount: 2 });
+  expect(`${(await channel.get('jobs')).content}`).toBe('a');
+});
+
+test('a restore needs an admin, and is audited', async () => {
+  const site = await Site.open([...SETS, 'access.adminPassword=a-secret-word', 'access.anonymous=refused']);
+  const node = await site.start('old', [`access.auditFile=${join(site.cwd, 'audit.log')}`]);
+  await api(node, 'PUT /api/v1/users/ann', { role: 'write', password: 'a-secret-word' }, 'admin');
+  await node.storage.createTopic('orders');
+  await append(node, 'orders', ['a']);
+  await nextSnapshot(node);
+  const statuses = (user) =>
+    Promise.all([
+      api(node, 'POST /api/v1/topic-restores', { topic: 'orders', as: 'copy' }, user),
+      api(node, 'GET /api/v1/deleted-topics', undefined, user),
+    ]).then((all) => all.map(({ status }) => status));
+  expect([await statuses('ann'), await statuses('admin')]).toEqual([
+    [403, 403],
+    [202, 200],
+  ]);
+  expect((await api(node, 'GET /api/v1/topic-restores/copy', undefined, 'ann')).status).toBe(403);
+  await expect.poll(() => readFile(join(site.cwd, 'audit.log'), 'utf8'), POLL).toMatch(/"admin".*topic-restores/);
+});
+
+test.each([
+  ['nothing', 'no snapshot has the topic nothing'],
+  ['orders', '--as orders-restored'],
+  ['orders --as a/b', 'TOPIC_INVALID'],
+  ['orders --as __groups', 'TOPIC_INVALID'],
+  ['__groups --as groups', 'brokers keep their state'],
+  ['orders --as copy --at teatime', "at can't be"],
+  ['orders --as copy --at 2001-01-01T00:00Z', 'no snapshot up to 2001'],
+])('topic restore %s is refused', async (words, message) => {
+  const { node } = await backedUp();
+  const { code, error } = await command(['topic', 'restore', ...words.split(' ')], { node });
+  expect([code > 0, error]).toEqual([true, expect.stringContaining(message)]);
+});
+
+test('snapshot verify --latest reads the newest snapshot, and a restore says to restart Kafka clients', async () => {
+  const { site, node } = await backedUp();
+  await node.stop();
+  expect((await site.run('verify', '--latest')).out).toContain((await site.names()).at(-1));
+  expect((await site.run('verify')).error).toContain('needs NAME or --latest');
+  const { out } = await site.run('restore', '--latest', '--old-cluster-is-gone', '--data', 'new');
+  expect(out).toContain('Restart Kafka clients');
+});
+
+test('a copy of the backup restores under another instance name', () =>
+  withStore(async (store) => {
+    const named = (name) => [
+      `engines.${name}=${JSON.stringify({ ...connectionTo(store), bucket: 'archive' })}`,
+      `snapshots.engine=${name}`,
+    ];
+    const { node } = await backedUp([...named('backup'), 'snapshots.every=1s']);
+    await node.stop();
+    const site = await Site.open(named('offsite'));
+    const result = await site.run('restore', '--latest', '--old-cluster-is-gone', '--data', 'new');
+    expect(result).toMatchObject({ code: 0, error: '' });
+    expect(await recordsOf(await site.start('new'), 'orders')).toEqual(RECORDS);
+  }));
