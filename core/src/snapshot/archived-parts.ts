@@ -8,7 +8,6 @@ import type { Range } from '../shard/read/readable.ts';
 import type { Trim } from './live-archives.ts';
 import type { PartSources, PlannedShard } from './restore-archives.ts';
 import type { Part } from './restore-plan.ts';
-import type { RestoreShardOptions } from './restore-shard.ts';
 import type { Batch } from './save-shard.ts';
 
 const TRANSACTIONAL = 0x10;
@@ -28,8 +27,8 @@ export class ArchivedParts {
   /** Covers the records after the cut that compaction has removed, and that are not reported yet. */
   #removed: Range | undefined;
 
-  constructor(plan: PlannedShard, { topic, archives, signal, now, elapsedMs }: RestoreShardOptions) {
-    this.#keepsBefore = plan.bounds.staleSince === undefined ? 0 : now - elapsedMs;
+  constructor(plan: PlannedShard, topic: Topic, archives: PartSources, signal: AbortSignal, takenAt: number) {
+    this.#keepsBefore = plan.bounds.staleSince === undefined ? 0 : takenAt;
     this.#topic = topic;
     this.#plan = plan;
     this.#archives = archives;

@@ -51,7 +51,7 @@ export type Listed = Pick<ArchivedShard, 'shard' | 'logStart' | 'segments' | 'ne
   readonly keptFrom?: number;
 };
 
-/** Adds the segments that were kept for snapshots. Each precedes the copies that have replaced it with fewer records. */
+/** Adds the segments that were kept for snapshots. Each precedes the smaller copies that have replaced it. */
 export function withKeptSegments<One extends Listed>(
   listed: One,
   kept: readonly Pick<KeptSegment, 'segment' | 'erasedTo'>[],

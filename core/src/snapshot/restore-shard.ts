@@ -58,7 +58,13 @@ export interface RestoreShardOptions {
 export async function restoreShard(plan: PlannedShard, options: RestoreShardOptions): Promise<ChainPlan> {
   const { bounds, parts, listed } = plan;
   const chain = new Chain(options, Math.min(bounds.logStart, parts[0]?.base ?? bounds.logStart));
-  const archived = new ArchivedParts(plan, options);
+  const archived = new ArchivedParts(
+    plan,
+    options.topic,
+    options.archives,
+    options.signal,
+    options.now - options.elapsedMs,
+  );
   // the coordinators may have ended the transactions that are open in a stale shard, so nobody would end them again
   const skipped = bounds.staleSince === undefined && !options.abortsOpen && ({ skipped: true } as const);
   const fillTo = (end: number, like: Part): void => {

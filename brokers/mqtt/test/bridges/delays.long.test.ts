@@ -12,7 +12,7 @@ const TICK_MS = 100;
 
 /**
  * A stream has `count` messages of `bytes` over `names`, `perTick` at a time, every `ticks` from `first` on.
- * The peer closes the connection at a message above its limit or with the retain flag, and at the names that begin with `no`.
+ * The peer closes the connection at oversized and retained messages, and at the names that begin with `no`.
  */
 async function run(
   streams,

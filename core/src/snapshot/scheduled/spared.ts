@@ -1,4 +1,4 @@
-/** Thinning spares the last snapshot before a possible mistake, because only that one has all the records that it hit. */
+/** Thinning spares the last snapshot before a possible mistake, because only it has all the lost records. */
 
 import { isDeepStrictEqual } from 'node:util';
 import { isInternal } from '../../settings/internal.ts';
