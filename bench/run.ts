@@ -107,6 +107,11 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     what: 'requests and processor time of scheduled snapshots, over a simulated month',
     file: 'storage/backup-cost.ts',
   },
+  'topic-restore': {
+    what: "the restore of one topic: ten times the records, other topics' latency, and the cost of a steady month",
+    file: 'storage/topic-restore.ts',
+    needs: ['s3-servers minio'],
+  },
   snapshots: { what: 'a full snapshot, an incremental one, and a restore', file: 'storage/snapshots.ts' },
   schemas: { what: 'topics with and without schema validation', file: 'protocols/schemas.ts' },
   tables: { what: "Iceberg tables: writing Parquet, producers' latency, memory, freshness", file: 'tables/tables.ts' },

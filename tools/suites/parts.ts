@@ -389,6 +389,12 @@ export const SUITES: Readonly<Record<string, Part>> = {
     inputs: [...NODE, ...amqp, ...rocketmq, ...s3, 'tables', 'test/backup', 'test/kafka-clients', 'test/tables'],
     run: 'node test/backup/run.ts',
   },
+  undo: {
+    what: 'deleted topics are restored on three nodes with MinIO, under a running Java consumer group',
+    needs: ['kafka-clients', 's3-servers minio'],
+    inputs: [...NODE, ...s3, 'test/backup', 'test/kafka-clients'],
+    run: 'node test/backup/undo.ts',
+  },
   containers: {
     what: 'MinIO, versitygw, Azurite, HDFS and PostgreSQL in containers',
     needs: ['s3-servers', 'hdfs'],

@@ -148,6 +148,7 @@ export const ALL: readonly Step[] = [
   },
   { suite: 'tables', minutes: 20 },
   { suite: 'backup', minutes: 25 },
+  { suite: 'undo', minutes: 15 },
   { suite: 'migrating', minutes: 15 },
   { suite: 'mirror', minutes: 45 },
   { suite: 'zones', minutes: 10 },

@@ -4,13 +4,14 @@ import { readAll } from '../../../../core/test/storage/harness.ts';
 import { DEFAULTS } from './cluster.ts';
 import { type Entry, type Ledger, type ShardLedger, valueFor } from './ledger.ts';
 import { DAY, HOUR } from './skipping-clock.ts';
-import { STEP_MS } from './workload.ts';
+import { mayBeKept, STEP_MS } from './workload.ts';
 
 const { eraseWithinMs: ERASE_WITHIN_MS = DAY } = DEFAULTS.storage;
 /** Every `after` and `within` is shorter than a step. Sealing, moving and listing can each wait for the next one. */
 const ARCHIVED_AFTER_MS = 4 * STEP_MS;
 /** A day until the next merge of packs, and a week of `keep`. */
 const IN_SNAPSHOTS_MS = ERASE_WITHIN_MS + 8 * DAY;
+const KEEP_MS = 7 * DAY;
 const TOLERANCE = 0.1;
 /** The first weeks fill the retention, and set the level that no later week may exceed by more than this factor. */
 const BASELINE_WEEKS = 2;
@@ -120,13 +121,18 @@ export class Checks {
     return this.#now - since - this.#faults.outageMsSince(since);
   }
 
+  /** From when nothing may keep a deleted record in a store. */
+  #freedAt({ shard, deletedAt = Number.POSITIVE_INFINITY }: Entry): number {
+    return deletedAt + (this.#backup && mayBeKept(shard.topic) ? KEEP_MS : 0);
+  }
+
   async #checkErasure(): Promise<void> {
     for (const { where, instance, key, object } of this.#objects()) {
       const deleted = this.#ledger.entriesIn(object).filter(({ deletedAt }) => deletedAt !== undefined);
       if (deleted.length === 0) continue;
-      const first = deleted.reduce((a, b) => (b.deletedAt < a.deletedAt ? b : a));
+      const first = deleted.reduce((a, b) => (this.#freedAt(b) < this.#freedAt(a) ? b : a));
       const isInterrupted = await this.#cluster.isInterrupted(instance, key);
-      const ms = this.#uptimeSince(first.deletedAt);
+      const ms = this.#uptimeSince(this.#freedAt(first));
       this.slowestErasureMs = Math.max(this.slowestErasureMs, ms);
       if (ms <= ERASE_WITHIN_MS) continue;
       const detail = `${first.shard.name} at ${first.offset}, deleted on ${day(first.deletedAt)}, is in ${where}`;
@@ -154,6 +160,7 @@ export class Checks {
     for (const { name, id } of storage.topics())
       if (this.#workload.topics.get(name).id !== id) this.#violation('restore', 'deleted topic', name);
     for (const shard of this.#workload.shards) {
+      if (shard.topic.settings.engine === 'hot' && !shard.topic.settings.archive) continue;
       const ranges = archived.filter((row) => row.shard === `${shard.topic.id}/${shard.index}`);
       const promisedTo = this.#now - (shard.topic.settings.engine === 'hot' ? ARCHIVED_AFTER_MS : 0);
       const expected = retained(shard).filter(
@@ -210,7 +217,7 @@ export class Checks {
     const isAwaited = (since = Number.POSITIVE_INFINITY) => this.#uptimeSince(since) <= ERASE_WITHIN_MS;
     const copies = objects
       .flatMap(({ object }) => this.#ledger.entriesIn(object))
-      .filter((one) => isAwaited(one.deletedAt));
+      .filter((one) => isAwaited(this.#freedAt(one)));
     // a record counts once, unless the source of a recent copy awaits its deadline too
     const [recent, older] = [
       copies.filter((one) => isAwaited(one.copiedAt)),
@@ -264,7 +271,7 @@ export function day(ms: number): string {
 }
 
 /** The acknowledged records that a reader must get. In a compacted topic, those are the newest of each key. */
-function retained({ live }: ShardLedger) {
+export function retained({ live }: ShardLedger) {
   const newest = new Map(live.map((entry) => [entry.key, entry]));
   return live.filter(
     (entry) => entry.offset !== undefined && (entry.key === undefined || newest.get(entry.key) === entry),

@@ -6,7 +6,8 @@ import { YearCluster } from './cluster.ts';
 import { Faults } from './faults.ts';
 import { Ledger } from './ledger.ts';
 import { DAY, HOUR } from './skipping-clock.ts';
-import { STEP_MS, Workload } from './workload.ts';
+import { Undo } from './undo.ts';
+import { FOR_MISTAKES, STEP_MS, Workload } from './workload.ts';
 
 const WEEK = 7 * DAY;
 /** Before the weekly checks, faults end and then writes, so that the stores can catch up with Meta. */
@@ -27,11 +28,15 @@ export async function simulate(seed: number, weeks: number, trace = (_line: stri
   const checks = new Checks({ cluster, backup, ledger, workload, faults });
   await cluster.found(3);
   await workload.start();
+  const undo = backup && new Undo({ cluster, backup, faults, say });
+  if (undo) workload.beforeMistake = (...mistake) => undo.note(...mistake);
+  for (const plan of undo ? FOR_MISTAKES : []) await workload.create(plan);
   let archived = [];
   for (let now = STEP_MS; now <= weeks * WEEK; now += STEP_MS) {
     const checksAt = Math.ceil(now / WEEK) * WEEK;
     await faults.step(checksAt - NO_FAULTS_MS);
     if (now < checksAt - NO_WRITES_MS) {
+      await undo?.step();
       await workload.operate();
       workload.write();
     }
@@ -47,9 +52,10 @@ export async function simulate(seed: number, weeks: number, trace = (_line: stri
   const acknowledged = ledger.entries.filter(({ offset }) => offset !== undefined).length / ledger.entries.length;
   const { violations, slowestErasureMs } = checks;
   return {
-    violations: [...violations.values()],
+    violations: [...violations.values(), ...(undo?.violations ?? [])],
     weeks: checks.weeks,
     ...faults.counts,
+    ...undo?.counts,
     acknowledged,
     slowestErasureMs,
   };

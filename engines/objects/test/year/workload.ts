@@ -32,13 +32,30 @@ const TOPICS = [
   { name: 'scratch-tiered', everyMs: 8 * HOUR, livesMs: 5 * DAY, overrides: TIERED },
 ];
 const TRIMMED = ['busy', 'trickle', 'idle', 'idle-tiered', 'changing'];
+/** Only with snapshots, so that mistakes hit the remaining engines and tiers too. */
+export const FOR_MISTAKES = [
+  { name: 'scratch-hot', everyMs: 4 * HOUR, livesMs: 5 * DAY, overrides: {} },
+  { name: 'scratch-cold', everyMs: 8 * HOUR, livesMs: 5 * DAY, overrides: { engine: 'cold' } },
+  {
+    name: 'scratch-rounds',
+    everyMs: 8 * HOUR,
+    livesMs: 5 * DAY,
+    overrides: { archive: { to: 'warm', within: MINUTE } },
+  },
+];
 const TRIM_EVERY_MS = DAY;
 const RETENTIONS_MS = [DAY, 3 * DAY, 9 * DAY];
 const RETENTION_CHANGES_EVERY_MS = 4 * DAY;
 
+export function mayBeKept({ name, livesMs }): boolean {
+  return livesMs !== undefined || TRIMMED.includes(name);
+}
+
 export class Workload {
   /** By name. */
   readonly topics = new Map();
+  /** Awaited before a deletion, a trim or a change of the retention. */
+  beforeMistake = async (_topic, _kind: string, _hasEffect: () => boolean) => {};
   readonly #cluster;
   readonly #ledger: Ledger;
   readonly #say: (what: string) => void;
@@ -74,7 +91,7 @@ export class Workload {
   /** Runs the deletions and changes of one step. */
   async operate(): Promise<void> {
     for (const topic of [...this.topics.values()]) if (this.#isTimeFor(topic.livesMs)) await this.#recreate(topic);
-    if (this.#isTimeFor(TRIM_EVERY_MS)) this.#trim(this.#pick(this.topics.get(this.#pick(TRIMMED)).shards));
+    if (this.#isTimeFor(TRIM_EVERY_MS)) await this.#trim(this.#pick(this.topics.get(this.#pick(TRIMMED)).shards));
     if (this.#isTimeFor(RETENTION_CHANGES_EVERY_MS)) await this.#changeRetention(this.topics.get('changing'));
   }
 
@@ -102,17 +119,20 @@ export class Workload {
 
   async #recreate(topic): Promise<void> {
     this.#say(`${topic.name} is deleted`);
+    await this.beforeMistake(topic, 'deletion', () => true);
     await this.#admin((storage) => storage.deleteTopic(topic.name));
     for (const shard of topic.shards) shard.delete(() => true, this.#cluster.clock.monotonic());
     await this.create(topic.plan);
   }
 
   /** Like DeleteRecords, usually in the middle of a batch. */
-  #trim(ledger: ShardLedger): void {
+  async #trim(ledger: ShardLedger): Promise<void> {
     const before = this.#pick(ledger.live)?.offset;
     const owner = this.#cluster.shard(ledger.topic.name, ledger.index);
     if (before === undefined || owner === undefined) return;
     this.#say(`${ledger.name} is trimmed to ${before}`);
+    const [first] = ledger.live;
+    await this.beforeMistake(ledger.topic, 'trim', () => first.offset < before && first.deletedAt !== undefined);
     ledger.trimmedTo = Math.max(ledger.trimmedTo, before);
     owner.shard.trim(before).catch(() => {}); // the log start shows whether it took effect
   }
@@ -120,6 +140,8 @@ export class Workload {
   async #changeRetention(topic): Promise<void> {
     const retention = { ms: this.#pick(RETENTIONS_MS) };
     this.#say(`${topic.name} keeps ${retention.ms / DAY} days`);
+    const isChange = retention.ms !== topic.settings.retention.ms;
+    await this.beforeMistake(topic, 'new retention', () => isChange);
     topic.formerRetentionMs = topic.settings.retention.ms;
     topic.settings = (await this.#admin((storage) => storage.alterTopic(topic.name, { retention }))).settings;
     topic.changedAt = this.#cluster.clock.monotonic();

@@ -1,0 +1,63 @@
+/** Treats deletions, trims and changes of the retention as mistakes, and restores their topics hours or days later. */
+import { readAll } from '../../../../core/test/storage/harness.ts';
+import { retained } from './checks.ts';
+import { valueFor } from './ledger.ts';
+import { DAY, HOUR } from './skipping-clock.ts';
+
+const MAX_DELAY_MS = 5 * DAY;
+/** A trim this soon after another is routine, and its snapshot is thinned out like any other. */
+const ROUTINE_MS = 8 * HOUR;
+
+export class Undo {
+  readonly violations: string[] = [];
+  readonly counts = { restores: 0, restoredRecords: 0 };
+  readonly #world;
+  readonly #trimmedAt = new Map();
+  #pending = [];
+
+  constructor(world: { cluster; backup; faults; say }) {
+    this.#world = world;
+  }
+
+  /** Call it just before the mistake. `hasEffect` tells later whether there was one. */
+  async note(topic, kind: string, hasEffect: () => boolean): Promise<void> {
+    const { cluster, backup, faults } = this.#world;
+    const [now, wall] = [cluster.clock.monotonic(), cluster.clock.wall()];
+    const isRoutine = kind === 'trim' && now - (this.#trimmedAt.get(topic.id) ?? -Infinity) < ROUTINE_MS;
+    if (kind === 'trim') this.#trimmedAt.set(topic.id, now);
+    const { takenAt = 0, staleShards } = (await backup.row())?.newest ?? {};
+    if (isRoutine || !faults.isCalm || staleShards > 0 || wall - takenAt > HOUR) return;
+    const expected = topic.shards.map((shard) =>
+      retained(shard).filter(({ ackedAt }) => wall - now + ackedAt < takenAt),
+    );
+    const dueAt = now + cluster.random.next() * MAX_DELAY_MS;
+    const { name, settings } = topic;
+    this.#pending.push({ name, kind, takenAt, expected, dueAt, hasEffect, retentionMs: settings.retention.ms });
+  }
+
+  async step(): Promise<void> {
+    const { cluster, faults } = this.#world;
+    const due = this.#pending.filter(({ dueAt }) => faults.isCalm && dueAt <= cluster.clock.monotonic());
+    this.#pending = this.#pending.filter((one) => !due.includes(one));
+    for (const mistake of due.filter(({ hasEffect }) => hasEffect()))
+      await this.#restore(mistake).catch((error) => this.violations.push(`undo: ${mistake.name}: ${error.stack}`));
+  }
+
+  async #restore({ name, kind, takenAt, expected, retentionMs }): Promise<void> {
+    const { cluster, backup, say } = this.#world;
+    const { clock } = cluster;
+    const { state, error, from } = await backup.restoreTopic(name, { as: 'undone', at: takenAt });
+    say(`the ${kind} of ${name} is undone from ${from.snapshot}`);
+    if (state !== 'done') throw new Error(error.message);
+    for (const [index, entries] of expected.entries()) {
+      const found = new Set(await clock.run(readAll(cluster.shard('undone', index).shard)));
+      // the others would have expired without the mistake
+      const promised = entries.filter(({ sentAt }) => retentionMs < 0 || clock.monotonic() - sentAt < retentionMs);
+      const missing = promised.find((entry) => !found.has(`${entry.offset}:${valueFor(entry)}`));
+      if (missing) this.violations.push(`undo: ${name}/${index} lacks offset ${missing.offset} after its ${kind}`);
+      this.counts.restoredRecords += promised.length;
+    }
+    this.counts.restores++;
+    await clock.run(cluster.running[0].storage.deleteTopic('undone', { erase: true }));
+  }
+}
