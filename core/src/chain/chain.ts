@@ -25,6 +25,8 @@ export interface HeadRow {
   readonly nextSeq: number;
   /** Wall time of the oldest trim whose records may still be in a segment of the chain. */
   readonly trimmedAt?: number | undefined;
+  /** The wall times of the latest explicit trim, and of the first one that led up to it without a long pause. */
+  readonly trims?: { readonly last: number; readonly since: number };
   readonly mirror?: MirrorHead;
 }
 
@@ -134,6 +136,7 @@ export const headCodec: RowCodec<HeadRow> = rowCodec<HeadRow>('H', 1, (json) => 
   reserved: requireInteger(json, 'reserved'),
   nextSeq: requireInteger(json, 'nextSeq'),
   ...(json.trimmedAt !== undefined && { trimmedAt: requireInteger(json, 'trimmedAt') }),
+  ...(typeof json.trims === 'object' && { trims: json.trims as NonNullable<HeadRow['trims']> }), // only `trimTo` writes it
   ...(typeof json.mirror === 'object' && json.mirror !== null && { mirror: json.mirror }),
 }));
 

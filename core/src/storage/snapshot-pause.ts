@@ -48,6 +48,8 @@ export interface ShardEnd {
   readonly openFrom?: number | undefined;
   /** @internal Changes when a segment is sealed, replaced or listed. Absent up to release 0.1.1. */
   readonly chain?: string;
+  /** @internal See `HeadRow.trims`. */
+  readonly trimmedSince?: number | undefined;
 }
 
 type PausedShard = ChainView & { readonly epoch: number };
@@ -132,7 +134,7 @@ export class SnapshotPause implements Pause {
   }
 }
 
-function endOf({ topic, index, logStart, committed, lastStable, epoch, rows, deleting }: PausedShard): ShardEnd {
+function endOf({ topic, index, logStart, committed, lastStable, epoch, rows, deleting, store }: PausedShard): ShardEnd {
   const seqs = rows.reduce((sum, { seq, state }) => (state === 'LOST' ? sum : sum + seq), 0);
   const unlisted = deleting.filter(({ movedTo }) => movedTo !== undefined).length;
   const chain = `${rows.length} ${seqs} ${unlisted} ${topic.settings.engine} ${topic.settings.archive.to}`;
@@ -143,6 +145,7 @@ function endOf({ topic, index, logStart, committed, lastStable, epoch, rows, del
     end: committed,
     epoch,
     chain,
+    ...(store.head.trims && { trimmedSince: store.head.trims.since }),
     ...(lastStable < committed && { openFrom: lastStable }),
   };
 }

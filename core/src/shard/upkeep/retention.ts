@@ -13,6 +13,8 @@ import { pinsOn, rowsPastRetention } from './pinned.ts';
 
 /** Maximum rows changed per commit. */
 const MAX_ROWS = 100;
+/** A shard that is trimmed more often than this is trimmed by an application, and not by mistake. */
+const ROUTINE_MS = 6 * 3_600_000;
 
 /** Advances the log start to `before`, never backwards. Whole segments below it are deleted after the grace period. */
 export async function trimTo(log: LogView, before: number): Promise<number> {
@@ -27,11 +29,15 @@ export async function trimTo(log: LogView, before: number): Promise<number> {
   await log.own();
   // a copy is trimmed as its source expires
   if (!log.origin.isCopy) await keepInLog(log, visible(log, before));
+  const [last, earlier] = [Math.floor(log.environment.clock.wall()), log.store.head.trims];
+  const trims = { last, since: earlier && last - earlier.last < ROUTINE_MS ? earlier.since : last };
   const gone = log.rows.filter((row) => row.end <= before);
   for (let at = 0; at < gone.length || at === 0; at += MAX_ROWS) {
     const piece = gone.slice(at, at + MAX_ROWS);
     const start = at + MAX_ROWS >= gone.length ? before : (piece.at(-1)?.end ?? before);
-    await dropRows(log, piece, Math.max(log.logStart, start), log.environment.tuning.deleteGraceMs);
+    await dropRows(log, piece, Math.max(log.logStart, start), log.environment.tuning.deleteGraceMs, undefined, {
+      trims,
+    });
   }
   return log.logStart;
 }
@@ -110,6 +116,7 @@ async function dropRows(
   logStart: number,
   graceMs: number,
   pins: readonly Pin[] = pinsOn(log, 'unlink'),
+  head: Partial<HeadRow> = {},
 ): Promise<void> {
   const deleteAfter = Math.floor(deletionTime(log.environment.clock) + graceMs);
   await log.change(() => {
@@ -122,7 +129,7 @@ async function dropRows(
     const deleting = rows
       .filter((row) => row.state !== 'LOST')
       .map((row) => ({ ...row, state: 'DELETING' as const, deleteAfter }));
-    return { head: headFrom(log, start, pins), puts: deleting, deletes: lost.map((row) => row.seq) };
+    return { head: { ...head, ...headFrom(log, start, pins) }, puts: deleting, deletes: lost.map((row) => row.seq) };
   });
 }
 

@@ -18,6 +18,7 @@ import type { PackWriter } from './packs.ts';
 const OPEN_CONCURRENCY = 64;
 const COPY_CONCURRENCY = 4;
 const READ_TIMEOUT_MS = 10_000;
+const MAX_SKEW_MS = 10_000;
 /** Copies start this far apart, because a burst of them delays the clients' requests. */
 const SPACING_MS = 8;
 /** The share of the interval that the spacing may take. */
@@ -35,6 +36,8 @@ export interface ShardCopy {
   /** Why it is behind the latest cut. */
   problem?: string | undefined;
   hasTimedOut?: boolean;
+  /** It may have been trimmed by mistake since the last finished snapshot. */
+  isTrimmed?: boolean;
 }
 
 export interface CopyOptions extends LiveCluster {
@@ -125,6 +128,8 @@ export class ShardCopier {
     const put = (bytes: Uint8Array): Promise<BlobRef> =>
       writer.put(bytes).catch((cause: unknown) => Promise.reject(new StoreFailure('the store failed', { cause })));
     const mayLeaveOut = !isAlwaysCopied(topic);
+    copy.isTrimmed ||=
+      mayLeaveOut && logStart > copy.bounds.logStart && (found.trimmedSince ?? 0) > copy.savedAt - MAX_SKEW_MS;
     const copied = (segments: readonly SavedSegment[]): void => {
       const reached = segments.at(-1)?.end ?? 0;
       if (isCompacted(topic) || reached < Math.max(copy.bounds.end, logStart + 1))

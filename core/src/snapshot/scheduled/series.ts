@@ -24,7 +24,7 @@ import { type CheckStore, isShared, levelOf, PackWriter } from './packs.ts';
 import { Pages } from './pages.ts';
 import type { StaleShard } from './row.ts';
 import { loadCopies, ShardCopier, type ShardCopies } from './saved-shards.ts';
-import { type Contents, contentsOf, sparedTimes } from './spared.ts';
+import { hasLostTopic, sparedTimes } from './spared.ts';
 
 const MAX_CUTS = 3;
 const BETWEEN_CUTS_MS = 500;
@@ -48,7 +48,7 @@ export interface Taken {
   readonly files: ReadonlyMap<string, number>;
   /** Packs below this level are due for a merge. */
   readonly level: number;
-  readonly contents: Contents;
+  readonly saved: readonly SavedTopic[];
 }
 
 type ClusterFields = Pick<SnapshotManifest, 'cluster' | 'server' | 'archives' | 'origin'>;
@@ -73,7 +73,7 @@ export class Series {
   #copies: ShardCopies = new Map();
   /** Of the previous snapshot. */
   #files: Taken['files'] = new Map();
-  #contents: Contents = new Map();
+  #saved: Taken['saved'] = [];
   #newBytes = 0;
   /** The time of the snapshot after which the packs were last listed. */
   #listedAt = Number.NEGATIVE_INFINITY;
@@ -96,7 +96,7 @@ export class Series {
   async continueFrom(folder: SnapshotFolder, name: string): Promise<void> {
     const manifest = await folder.manifest(name);
     this.#copies = await loadCopies(folder, manifest);
-    this.#contents = contentsOf(await collect(folder.topics(manifest)), this.#copies);
+    this.#saved = await collect(folder.topics(manifest));
     this.previous = manifest;
   }
 
@@ -122,16 +122,17 @@ export class Series {
       await sleep(this.#options, BETWEEN_CUTS_MS);
       copied = await this.#cutAndCopy(copier);
     }
-    const { stale, files, contents, ...lists } = await this.#putLists(copied);
+    const { stale, files, saved, ...lists } = await this.#putLists(copied);
     await this.#flush();
     const { takenAt, rows } = copied;
     const counts = { newBytes: this.#newBytes, ...(stale.length > 0 && { staleShards: stale.length }) };
     const manifest = { name: `auto-${nameAt(takenAt)}`, ...fields, takenAt, scheduled, rows, ...lists, ...counts };
     this.#newBytes = 0;
     const isBlank = hasPredecessor && copied.topics.every(({ internal }) => internal);
-    const spared = sparedTimes(this.previous, [this.#contents, contents], takenAt, this.#options);
+    const isHit = hasLostTopic(this.#saved, saved) || [...this.#copies.values()].some(({ isTrimmed }) => isTrimmed);
+    const spared = sparedTimes(this.previous, isHit, takenAt - this.#options.keepMs);
     const marks = { ...(isBlank && { isBlank }), ...(spared.length > 0 && { spared }) };
-    return { manifest: { ...manifest, ...marks }, stale, files, level, contents };
+    return { manifest: { ...manifest, ...marks }, stale, files, level, saved };
   }
 
   /**
@@ -140,12 +141,13 @@ export class Series {
    */
   async maintain(
     folder: SnapshotFolder,
-    { manifest, files, level, contents }: Taken,
+    { manifest, files, level, saved }: Taken,
     names?: ReadonlySet<string>,
   ): Promise<void> {
     const { clock, everyMs } = this.#options;
     const { inventory } = this;
-    [this.#files, this.#contents] = [files, contents];
+    [this.#files, this.#saved] = [files, saved];
+    for (const copy of this.#copies.values()) copy.isTrimmed = false;
     const isDaily = level >= DAILY_LEVEL;
     this.#merging.level = Math.max(this.#merging.level, level);
     const dropped = [...this.#sizes.keys()].filter((file) => !files.has(file) && this.#sizes.delete(file));
@@ -208,7 +210,7 @@ export class Series {
     topics,
     rows,
   }: Copied): Promise<
-    Pick<Taken, 'stale' | 'files' | 'contents'> & Pick<SnapshotManifest, 'topics' | 'topicCount' | 'bytes'>
+    Pick<Taken, 'stale' | 'files' | 'saved'> & Pick<SnapshotManifest, 'topics' | 'topicCount' | 'bytes'>
   > {
     const saved: SavedTopic[] = [];
     const stale: StaleShard[] = [];
@@ -253,7 +255,7 @@ export class Series {
     return {
       stale: stale.sort((a, b) => a.savedAt - b.savedAt),
       files,
-      contents: contentsOf(saved, live),
+      saved,
       topics: pages,
       topicCount: saved.length,
       bytes,

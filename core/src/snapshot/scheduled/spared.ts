@@ -1,64 +1,21 @@
 /** Thinning spares the last snapshot before a possible mistake, because only it has all the lost records. */
-
 import { isDeepStrictEqual } from 'node:util';
 import { isInternal } from '../../settings/internal.ts';
-import { shardKey } from '../cut.ts';
-import type { SavedSegment, SavedTopic, SnapshotManifest } from '../format.ts';
-import type { LiveCluster } from '../live-topics.ts';
-import { isAlwaysCopied } from './left-out.ts';
-import type { ShardCopies } from './saved-shards.ts';
+import type { SavedTopic, SnapshotManifest } from '../format.ts';
 
 const MAX_SPARED = 100;
-/** A topic that is trimmed more often than this is trimmed by an application. */
-const ROUTINE_MS = 6 * 3_600_000;
 
-/** By topic id. */
-export type Contents = ReadonlyMap<string, Content>;
-
-interface Content {
-  readonly topic: SavedTopic;
-  /** Each shard's segments. */
-  readonly segments: readonly (readonly SavedSegment[])[];
-  trimmedAt?: number | undefined;
+/** Whether a topic with records was deleted, or has got other settings for how long they stay. */
+export function hasLostTopic(before: readonly SavedTopic[], after: readonly SavedTopic[]): boolean {
+  const lifetimeOf = ({ settings }: SavedTopic) => [settings.retention, settings.cleanup, settings.messageTtlMs];
+  const lifetimes = new Map(after.map((topic) => [topic.id, lifetimeOf(topic)]));
+  return before
+    .filter(({ name, shards }) => !isInternal(name) && shards.some(({ logStart, end }) => end > logStart))
+    .some((topic) => !isDeepStrictEqual(lifetimeOf(topic), lifetimes.get(topic.id)));
 }
 
-export function contentsOf(topics: readonly SavedTopic[], copies: ShardCopies): Contents {
-  const segmentsOf = ({ id, shards }: SavedTopic) =>
-    shards.map((_, at) => copies.get(shardKey(id, at))?.segments ?? []);
-  return new Map(topics.map((topic) => [topic.id, { topic, segments: segmentsOf(topic) }]));
-}
-
-/** The times of the snapshots that the new one spares. Notes in `after` when topics were trimmed. */
-export function sparedTimes(
-  previous: SnapshotManifest | undefined,
-  [before, after]: readonly [Contents, Contents],
-  takenAt: number,
-  { keepMs, storage }: LiveCluster & { readonly keepMs: number },
-): number[] {
-  let isHit = false;
-  for (const [id, old] of before) {
-    const next = after.get(id);
-    const isTrimmed = next !== undefined && wasTrimmed(old, next.topic, takenAt);
-    if (next !== undefined) next.trimmedAt = isTrimmed ? takenAt : old.trimmedAt;
-    if (isInternal(old.topic.name) || old.topic.shards.every(({ logStart, end }) => end <= logStart)) continue;
-    isHit ||= next === undefined || !isDeepStrictEqual(lifetimeOf(old), lifetimeOf(next));
-    const live = isTrimmed && takenAt - (old.trimmedAt ?? 0) > ROUTINE_MS ? storage.topicById(id) : undefined;
-    isHit ||= live !== undefined && !isAlwaysCopied(live);
-  }
+/** The times of the snapshots that the one after `previous` spares. */
+export function sparedTimes(previous: SnapshotManifest | undefined, isHit: boolean, keptFrom: number): number[] {
   const times = [...(previous?.spared ?? []), ...(isHit && previous ? [previous.takenAt] : [])];
-  return times.filter((time) => takenAt - time <= keepMs).slice(-MAX_SPARED);
-}
-
-function lifetimeOf({ topic: { settings } }: Content): unknown[] {
-  return [settings.retention, settings.cleanup, settings.messageTtlMs];
-}
-
-/** Whether it has lost records that its retention does not explain. */
-function wasTrimmed({ topic, segments }: Content, next: SavedTopic, now: number): boolean {
-  const { ms, bytes } = topic.settings.retention;
-  return topic.shards.some((shard, at) => {
-    const start = Math.min(next.shards[at]?.logStart ?? 0, shard.end);
-    const last = start > shard.logStart ? segments[at]?.find(({ end }) => end >= start) : undefined;
-    return last !== undefined && !(ms >= 0 && last.appendedAt + ms <= now) && !(bytes >= 0 && last.end === start);
-  });
+  return times.filter((time) => time >= keptFrom).slice(-MAX_SPARED);
 }

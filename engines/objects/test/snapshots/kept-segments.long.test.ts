@@ -32,6 +32,19 @@ test.each(Object.keys(IN_STORES))('%s records that expire as the snapshots expec
   expect(world.inStore('first')).toBe(false);
 });
 
+test.each([
+  ['expiry', 0],
+  ['hourly trims', 1],
+])('of the snapshots under %s, %i are spared from thinning', async (load, spared) => {
+  const world = await backedUp({ ...ON_BUCKET, retention: { ms: 9 * HOUR } });
+  for (let hour = 0; hour < 48; hour++) {
+    const { base } = load === 'expiry' && hour % 8 > 0 ? {} : await world.write('orders', 'key', 2000);
+    if (load !== 'expiry') await world.clock.run(world.cluster.shard('orders', 0).shard.trim(base));
+    await world.skip(HOUR);
+  }
+  expect((await world.backup.snapshots()).at(-1).manifest.spared ?? []).toHaveLength(spared);
+});
+
 test('a lowered retention keeps nothing that was written under it', async () => {
   const world = await backedUp(ON_BUCKET);
   await world.commit('retention');
