@@ -11,9 +11,12 @@ const WITH_DRY_RUN = [
   'POST /api/v1/groups/{name}/reset',
   'POST /api/v1/retained/delete',
   'POST /api/v1/access/import',
+  'POST /api/v1/backlogs/purge',
 ];
+/** The site has no snapshots. `server/test/snapshot/topic-restore.long.test.ts` has the dry run. */
+const RESTORE = 'POST /api/v1/topic-restores';
 const READ_ONLY =
-  /^GET |^POST \/(compatibility\/|iceberg\/|subjects\/\{subject\}$|api\/v1\/(decode|mirror\/(.*verify|promote\/check)$))/;
+  /^GET |^POST \/(compatibility\/|iceberg\/|subjects\/\{subject\}$|api\/v1\/(decode|.*\/effects$|mirror\/(.*verify|promote\/check)$))/;
 const routeOf = ({ way }) => way.split(',')[0];
 const site = new Site();
 
@@ -55,7 +58,9 @@ test('every changing route honors validateOnly or refuses it, and nothing change
     const refusal = /^400 .*validateOnly/;
     const withValue = (validateOnly, options) => send(method, path, { ...body, validateOnly }, options);
     for (const value of [true, 'true'])
-      expect(await withValue(value), route).toMatch(WITH_DRY_RUN.includes(route) ? /^200 / : refusal);
+      expect(await withValue(value), route).toMatch(
+        route === RESTORE ? /^400 .*snapshots/ : WITH_DRY_RUN.includes(route) ? /^200 / : refusal,
+      );
     for (const value of ['please', {}]) expect(await withValue(value), route).toMatch(refusal);
     for (const query of ['validateOnly', 'validateOnly=true', 'validate_only=1', 'dryRun=All'])
       expect(await send(method, `${path}${path.includes('?') ? '&' : '?'}${query}`, body), route).toMatch(refusal);

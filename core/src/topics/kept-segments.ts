@@ -35,7 +35,7 @@ export class KeptSegments {
   #isRunning = false;
   /** In monotonic ms. */
   #dueAt = 0;
-  #restsUntil = 0;
+  #restsUntil: number;
 
   /** @param isListed whether a manifest still lists the segment in a topic */
   constructor(environment: ShardEnvironment, isListed: (row: SegmentRow) => boolean) {
@@ -49,6 +49,7 @@ export class KeptSegments {
         this.#restsUntil = began + Math.min((clock.monotonic() - began) / TIME_SHARE, intervalMs);
       });
     };
+    this.#restsUntil = clock.monotonic() + tuning.maintenanceIntervalMs;
     this.#environment = environment;
     this.#isListed = isListed;
     this.#loop = new Loop({ name: 'kept segments', intervalMs, clock, logger, round });

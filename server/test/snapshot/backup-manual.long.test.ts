@@ -6,9 +6,9 @@ import { loadConfig } from '@robustmq/core/config';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { codeBlocksOf, onLoopback } from '../../../test/support/manual-section.ts';
+import { codeBlocksOf } from '../../../test/support/manual-section.ts';
 import { connectionTo, withStore } from '../engine-stores.ts';
-import { command, FREE_PORTS, inFolder, portOf } from '../node-fixture.ts';
+import { command, FREE_PORTS, inFolder } from '../node-fixture.ts';
 import { append, nextSnapshot, recordsOf } from './site.ts';
 
 const POLL = { timeout: 60_000, interval: 300 };
@@ -28,7 +28,7 @@ test('a backup is set up, drilled and restored as the manual says', { timeout: 3
       const run = async (block) => {
         let output = '';
         for (const line of block.trim().split('\n')) {
-          const [, ...words] = line.split(' ');
+          const [, ...words] = line.replace(/ +#.*/, '').split(' ');
           if (words[0] === 'start') return start(words[2], words[4]);
           const { code, out, error } = await command(words, { cwd, node: production });
           expect(code, `${line}\n${out}${error}`).toBe(0);
@@ -43,7 +43,7 @@ test('a backup is set up, drilled and restored as the manual says', { timeout: 3
       settings.snapshots.every = '2s';
       await write('robust.yaml', settings);
       await write('drill.yaml', { ...settings, snapshots: { engine: 'backup' } });
-      let production = await start('robust.yaml', 'old');
+      const production = await start('robust.yaml', 'old');
       await production.storage.createTopic('orders');
       await append(production, 'orders', ['a', 'b']);
       await nextSnapshot(production);
@@ -53,18 +53,11 @@ test('a backup is set up, drilled and restored as the manual says', { timeout: 3
       expect(await recordsOf(drill, 'orders')).toEqual(['0 a', '1 b']);
       await drill.stop();
 
-      const [restore, source, promote] = blocksOf('Get one deleted topic back');
-      const before = new Date().toISOString();
-      await nextSnapshot(production);
+      const before = (await nextSnapshot(production)).takenAt;
       await production.storage.deleteTopic('orders');
       await nextSnapshot(production);
-      const beside = await run(restore.replace("'2h ago'", before));
-      const sources = parse(onLoopback(source, { 'drill.example.com:9092': portOf(beside, 'kafka') }));
-      await write('mirror.yaml', { ...settings, ...sources });
-      await production.stop();
-      production = await start('mirror.yaml', 'old');
-      await expect.poll(() => recordsOf(production, 'orders'), POLL).toEqual(['0 a', '1 b']);
-      await run(promote);
+      await run(blocksOf('Get one deleted topic back')[0].replace("'2h ago'", before));
+      for (const name of ['orders', 'orders-before']) expect(await recordsOf(production, name)).toEqual(['0 a', '1 b']);
       await append(production, 'orders', ['c']);
       const records = await recordsOf(production, 'orders');
       expect(records).toHaveLength(3);
@@ -72,7 +65,6 @@ test('a backup is set up, drilled and restored as the manual says', { timeout: 3
       expect(await run(blocksOf('Manual snapshots')[0])).toContain('Snapshot first is intact');
       await nextSnapshot(production);
       await production.stop();
-      await beside.stop();
       const recovered = await run(blocksOf('Recover a node or cluster')[0]);
       expect(await recordsOf(recovered, 'orders')).toEqual(records);
     }),
