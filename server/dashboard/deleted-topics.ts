@@ -51,7 +51,7 @@ function Progress({ name }: { readonly name: string }): View {
     if (state === 'failed') return note(`Not restored: ${error?.message}`, 'bad');
     if (state !== 'done') return note(`Restoring: ${size(copiedBytes)} of ${size(bytes)}. ${error?.message ?? ''}`);
     return [
-      note([`Restored ${count(records)} records as `, link(name, 'topics', name)], 'good'),
+      note([`Restored up to ${count(records)} records as `, link(name, 'topics', name)], 'good'),
       notes.map((one) => note(one)),
     ];
   });

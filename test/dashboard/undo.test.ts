@@ -33,7 +33,7 @@ test('a shorter retention asks first, and is not applied if the user declines', 
 test('a deletion says what goes, and the list of deleted topics brings it back', async () => {
   await open('topics/orders/settings');
   await press('Delete orders');
-  await expectText(/deletes 2 records.*A snapshot can bring them back/s, page.getByRole('dialog'));
+  await expectText(/deletes up to 2 records.*A snapshot can bring them back/s, page.getByRole('dialog'));
   await takeScreenshot('delete-topic');
   await field('Type the name to confirm').fill('orders');
   await page.keyboard.press('Enter');
@@ -43,7 +43,7 @@ test('a deletion says what goes, and the list of deleted topics brings it back',
   await expectText(/orders/, card('Recently deleted topics'));
   await takeScreenshot('deleted-topics');
   await press('Restore');
-  await expectText('Restored 2 records as orders');
+  await expectText('Restored up to 2 records as orders');
   await takeScreenshot('restored-topic');
   expect((await api('topics/orders')).status).toBe(200);
 });

@@ -53,6 +53,11 @@ export async function knownRetentions(meta: Meta, topicId: string, now: number):
   return topicCodec.decode(found.value, found.key).known.filter(({ until = now }) => isStillKept(keep, until, now));
 }
 
+/** From now on, nothing is kept of a deleted topic. */
+export async function forgetRetentions({ meta, random }: MetaWriter, topicId: string): Promise<void> {
+  await meta.commit({ id: random.uuid(), deletes: [`${KEY}/${topicId}`] });
+}
+
 /** @param current by id, the topics whose records the next backup may leave to a store */
 export async function recordBackedUp(
   writer: MetaWriter,

@@ -31,6 +31,7 @@ import type { SavedShard, SavedTopic } from './format.ts';
 import { type ArchiveTier, LiveArchives } from './live-archives.ts';
 import { isCompacted } from './live-topics.ts';
 import {
+  isKeptFor,
   type Part,
   planShard,
   type ShardPlan,
@@ -147,13 +148,14 @@ export class RestoreArchives implements PartSources {
     return [...byName.values()];
   }
 
-  async plan(folder: SnapshotFolder, topic: SavedTopic): Promise<PlannedShard[]> {
+  async plan(folder: SnapshotFolder, topic: SavedTopic, takenAt: number): Promise<PlannedShard[]> {
     const segments = this.#lost.has(topic.id) ? undefined : await folder.segments(topic);
     const archived = this.#topics.get(topic.id);
     const byIndex = new Map(archived?.shards.map((one) => [one.shard, one]));
     return topic.shards.map((cut, shard) => {
       const current = byIndex.get(shard) ?? { ...NEW_HEAD, shard, segments: [], replaced: [] };
-      const listed = withKeptSegments(current, this.#kept.get(`${topic.id}/${shard}`) ?? []);
+      const kept = this.#kept.get(`${topic.id}/${shard}`)?.filter((one) => isKeptFor(cut, takenAt, one.kept));
+      const listed = withKeptSegments(current, kept ?? []);
       const saved = segments
         ? (segments.get(shard) ?? []).flatMap((segment) => withoutDamage(segment, this.#lost))
         : [wholeShardDamaged(topic, shard, cut)];
@@ -170,10 +172,10 @@ export class RestoreArchives implements PartSources {
   /** Reports what the restore would lack. */
   async check(folder: SnapshotFolder, topics: readonly SavedTopic[], takenAt: number): Promise<void> {
     for (const topic of this.#mode.findsDamage ? topics : []) {
-      const shards = await this.plan(folder, topic).catch((error: unknown) => {
+      const shards = await this.plan(folder, topic, takenAt).catch((error: unknown) => {
         if (!isLost(error)) throw error;
         this.#lost.add(topic.id);
-        return this.plan(folder, topic);
+        return this.plan(folder, topic, takenAt);
       });
       for (const part of shards.flatMap(({ parts }) => parts)) await this.#findDamage(folder, part);
     }
@@ -182,7 +184,7 @@ export class RestoreArchives implements PartSources {
     const found = this.#unrestored;
     const laterMs = Math.max(...this.tiers.map(({ manifest }) => (manifest.additions ?? manifest).writtenAt)) - takenAt;
     for (const topic of topics)
-      for (const [shard, { bounds, parts, absent }] of (await this.plan(folder, topic)).entries()) {
+      for (const [shard, { bounds, parts, absent }] of (await this.plan(folder, topic, takenAt)).entries()) {
         const at = { topic: topic.name, shard };
         for (const { isDeleted, ...range } of absent)
           found.push({ ...at, ...range, cause: isDeleted ? 'deleted' : 'lost' });

@@ -51,14 +51,26 @@ export type Listed = Pick<ArchivedShard, 'shard' | 'logStart' | 'segments' | 'ne
   readonly keptFrom?: number;
 };
 
-/** Adds the segments that were kept for snapshots. Each precedes the smaller copies that have replaced it. */
+/** Between the keeping of a segment and its removal from the chain. */
+const MAX_REMOVAL_MS = 600_000;
+
+/** A segment that its topic had lost before the cut would bring back records that the snapshot does not have. */
+export function isKeptFor(
+  { staleSince }: SavedShard,
+  takenAt: number,
+  kept: { readonly since: number } | undefined,
+): boolean {
+  return kept !== undefined && kept.since >= (staleSince ?? takenAt) - MAX_REMOVAL_MS;
+}
+
+/** Adds the segments that were kept for snapshots. Each precedes any copy with fewer records that has replaced it. */
 export function withKeptSegments<One extends Listed>(
   listed: One,
   kept: readonly Pick<KeptSegment, 'segment' | 'erasedTo'>[],
 ): One {
   if (kept.length === 0) return listed;
   const byId = new Map([...kept.map(({ segment }) => segment), ...listed.segments].map((one) => [one.id, one]));
-  const segments = [...byId.values()].sort((a, b) => a.base - b.base || a.seq - b.seq);
+  const segments = [...byId.values()].sort((a, b) => a.end - b.end || a.seq - b.seq);
   const nextSeq = segments.reduce((next, { seq }) => Math.max(next, seq + 1), listed.nextSeq);
   const keptFrom = kept.reduce((from, { erasedTo }) => Math.min(from, erasedTo), listed.logStart);
   return { ...listed, segments, nextSeq, keptFrom };

@@ -233,7 +233,7 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
     ...(changed.length > 0 && { changed }),
   };
   const done = former === engine ? report : { ...report, formerEngine: former };
-  const plans = await archives.plan(folder, saved);
+  const plans = await archives.plan(folder, saved, parts.manifest.takenAt);
   if (tries > 0 && (await meta.get(topicKey(name))) !== undefined) {
     for (const { chunks } of plans.flatMap((plan) => plan.parts)) for (const { bytes } of chunks) parts.restored(bytes);
     for (const shard of topic.internal ? [] : plans.keys()) {

@@ -1,5 +1,5 @@
 /** Ends the references to segments (`chain/references.ts`), and deletes each segment after its last user. */
-import { isStillKept, readKeep } from '../chain/backed-up.ts';
+import { forgetRetentions, isStillKept, readKeep } from '../chain/backed-up.ts';
 import { type SegmentRow, segmentId, segmentKey } from '../chain/chain.ts';
 import {
   creatorKey,
@@ -10,7 +10,9 @@ import {
   type StoredReference,
 } from '../chain/references.ts';
 import { META_LIMITS } from '../meta/port.ts';
+import { rowsOf } from '../meta/rows-of.ts';
 import { Loop } from '../runtime/async/loop.ts';
+import { sleep } from '../runtime/async/sleep.ts';
 import { deletionTime } from '../runtime/deletion-clock.ts';
 import { isStorageError } from '../runtime/errors.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
@@ -18,11 +20,14 @@ import { chunksOf } from '../shard/read/chunks-of.ts';
 import { withReader } from '../shard/read/with-reader.ts';
 import { deleteSegment } from '../shard/upkeep/deletion.ts';
 import { isNeighbor } from '../shard/upkeep/erasure.ts';
+import { deletingKey, topicCodec } from './table.ts';
 
 /** In rounds of maintenance. A change of the references starts a round sooner. */
 const ROUNDS_BETWEEN = 120;
 /** Rounds take at most this share of the time, because each lists all references. */
 const TIME_SHARE = 1 / 50;
+/** For a deletion that has begun to keep segments. */
+const SETTLE_MS = 1000;
 
 export class KeptSegments {
   /** By instance, as of the last round: the bytes that are stored only for backups. */
@@ -79,6 +84,18 @@ export class KeptSegments {
   /** A round in progress ends when its engine is closed. */
   stop(): void {
     void this.#loop.stop();
+  }
+
+  /** Keeps nothing of the deleted topics with this name. @returns whether there was anything to give up */
+  async erase(name: string): Promise<boolean> {
+    let isDeleting = false;
+    for await (const { key, value } of rowsOf(this.#environment.meta, deletingKey(''))) {
+      const topic = topicCodec.decode(value, key);
+      if (topic.name === name) await forgetRetentions(this.#environment, topic.id);
+      isDeleting ||= topic.name === name;
+    }
+    if (isDeleting) await sleep(this.#environment, SETTLE_MS);
+    return (await this.giveUp(({ kept }) => kept?.name === name)) > 0 || isDeleting;
   }
 
   /** Stops keeping segments for backups. @returns their size */

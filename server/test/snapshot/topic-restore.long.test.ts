@@ -62,10 +62,12 @@ test.each(['local', 'journal', 'memory'])(
   async (engine) => {
     const sets = [...SETS, ...(engine === 'journal' ? ['engines.journal={"use":"journal","replicas":1}'] : [])];
     const { site, node } = await backedUp(sets, `--engine ${engine} --retention 3d`);
-    expect(await run(node, 'topic delete orders --dry-run')).toContain('could be deleted.\nThis deletes 3 records');
+    expect(await run(node, 'topic delete orders --dry-run')).toContain(
+      'could be deleted.\nThis deletes up to 3 records',
+    );
     const [, line] = /can bring them back: robust-server (.*)/.exec(await run(node, 'topic delete orders'));
     expect((await api(node, 'GET /api/v1/deleted-topics')).body.topics).toMatchObject([{ name: 'orders' }]);
-    expect(await run(node, `${line} --dry-run`)).toMatch(/could be restored from snapshot .*: 3 records/);
+    expect(await run(node, `${line} --dry-run`)).toMatch(/could be restored from snapshot .*: up to 3 records/);
     expect(node.storage.topic('orders')).toBeUndefined();
     expect(await run(node, line)).toContain('Not restored: records and changes from after the snapshot.');
     expect(await recordsOf(node, 'orders')).toEqual(RECORDS);
@@ -79,7 +81,7 @@ test.each(['local', 'journal', 'memory'])(
 
 test('a bucket topic is kept, shown in status and cost, and restored; --erase gives it up', () =>
   withStore(async (store) => {
-    const { node } = await backedUp(inBucket(store), '--engine lake', async (node) => {
+    const { node, takenAt } = await backedUp(inBucket(store), '--engine lake', async (node) => {
       await node.storage.shard(node.storage.topic('orders'), 0).log.rollNow();
       await new Promise((resolve) => setTimeout(resolve, 6000));
     });
@@ -93,9 +95,11 @@ test('a bucket topic is kept, shown in status and cost, and restored; --erase gi
       /kept-segments|shared by restored/,
     );
     expect(await run(node, 'topic delete copy --erase')).toContain('Records that snapshots have copied stay');
+    expect(await run(node, 'topic delete orders --erase --dry-run')).toMatch(/erases \d+B of records/);
+    await run(node, 'topic restore orders');
     await run(node, 'topic delete orders --erase');
     await expect.poll(() => run(node, 'status'), POLL).not.toContain('stores keep');
-    expect(await run(node, 'topic restore orders --dry-run')).toContain('offsets 0-2 of shard 0');
+    expect(await run(node, `topic restore orders --at ${takenAt} --dry-run`)).toContain('offsets 0-2 of shard 0');
   }));
 
 test('a retention without a unit warns, and the commands in its output undo it', async () => {
@@ -109,6 +113,18 @@ test('a retention without a unit warns, and the commands in its output undo it',
   await run(node, /can bring them back: robust-server (.*)/.exec(out)[1]);
   expect(node.storage.topic('orders').settings.retention.ms).toBe(3 * 86_400_000);
   expect(await recordsOf(node, 'orders-before')).toEqual(RECORDS);
+});
+
+test('a topic that is deleted again just after its restore is still in the snapshot', async () => {
+  const site = await Site.open();
+  const node = await site.start();
+  await run(node, 'topic create orders');
+  await append(node, 'orders', ['a']);
+  await site.create(node);
+  for (const line of ['topic delete orders', 'topic restore orders']) await run(node, line);
+  expect((await command(['topic', 'restore', 'orders'], { node })).error).toContain('is restored already');
+  await run(node, /can bring them back: robust-server (.*)/.exec(await run(node, 'topic delete orders'))[1]);
+  expect(await recordsOf(node, 'orders')).toEqual(['0 a']);
 });
 
 test('a deletion says which records no backup has', async () => {
@@ -202,7 +218,8 @@ test("an AMQP queue's messages come back once it is declared again", async () =>
   expect(await channel.deleteQueue('jobs')).toEqual({ messageCount: 2 });
   await expect.poll(() => node.storage.topic('jobs'), POLL).toBeUndefined();
   expect(await run(node, 'topic restore jobs')).toContain('Not restored: the definition of');
-  expect(await channel.assertQueue('jobs')).toMatchObject({ messageCount: 2 });
+  await run(node, 'topic restore jobs --as copy');
+  for (const name of ['jobs', 'copy']) expect(await channel.assertQueue(name)).toMatchObject({ messageCount: 2 });
   expect(`${(await channel.get('jobs')).content}`).toBe('a');
 });
 
@@ -222,6 +239,14 @@ test('a restore needs an admin, and is audited', async () => {
     [403, 403],
     [202, 200],
   ]);
+  await api(
+    node,
+    'POST /api/v1/rules',
+    { effect: 'allow', user: 'ann', operations: ['delete'], resource: 'topic', name: 'orders' },
+    'admin',
+  );
+  const remove = async (query) => (await api(node, `DELETE /api/v1/topics/orders${query}`, undefined, 'ann')).status;
+  expect([await remove('?erase=true'), await remove('')]).toEqual([403, 204]);
   expect((await api(node, 'GET /api/v1/topic-restores/copy', undefined, 'ann')).status).toBe(403);
   await expect.poll(() => readFile(join(site.cwd, 'audit.log'), 'utf8'), POLL).toMatch(/"admin".*topic-restores/);
 });

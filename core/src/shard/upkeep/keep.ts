@@ -23,9 +23,9 @@ export async function keep(
   rows: ReadonlyMap<SegmentRow, number>,
   expiredUnder = (_known: KnownRetention): readonly SegmentRow[] => [],
 ): Promise<void> {
-  const inStores = [...rows].filter(([{ state, bytes, instance, compacted }]) => {
+  const inStores = [...rows].filter(([{ state, bytes, instance }]) => {
     const mayKeep = engines.get(instance)?.engine.shelf !== undefined && !shortage.isStoreFull(instance);
-    return mayKeep && state === 'SEALED' && bytes > 0 && !compacted;
+    return mayKeep && state === 'SEALED' && bytes > 0;
   });
   if (inStores.length === 0) return;
   const since = Math.floor(clock.wall());

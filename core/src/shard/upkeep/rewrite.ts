@@ -79,7 +79,12 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
   const last = rows.at(-1);
   if (first === undefined || last === undefined) return false;
   await log.own();
-  if (options.compacted) await keepInLog(log, rows);
+  // each pass would otherwise keep the result of the previous one
+  if (options.compacted)
+    await keepInLog(
+      log,
+      rows.filter((row) => !row.compacted),
+    );
   const { environment } = log;
   const { seq, id, head } = log.recorder.takeSeq();
   const content = async (): Promise<CopyContent> => {

@@ -61,6 +61,7 @@ export class SnapshotSchedule {
   #series: Series | undefined;
   #folder: SnapshotFolder | undefined;
   #failures = 0;
+  #hasKeep = false;
   #isStarted = false;
   /** In monotonic ms. */
   #dueAt = 0;
@@ -115,6 +116,9 @@ export class SnapshotSchedule {
       const ageMs = Math.abs(clock.wall() - (this.row?.newest?.takenAt ?? 0));
       this.#dueAt = clock.monotonic() + everyMs - ageMs;
     }
+    // after an upgrade, the existing snapshots need it long before the next one is due
+    if (!this.#hasKeep && this.row?.newest && !(await readKeep(meta))) await this.#recordKeep();
+    this.#hasKeep = true;
     if (clock.monotonic() < this.#dueAt) return;
     const owner = this.row?.node ?? node;
     if (owner !== node && (await this.#options.isWorking(owner).catch(() => false))) return;

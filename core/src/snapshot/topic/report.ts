@@ -22,6 +22,8 @@ export function reportOn(
     }
     for (const { base, end } of absent)
       missing.push(`offsets ${base}-${end - 1} of shard ${shard}, which have expired or were erased`);
+    for (const { base, end } of parts.filter(({ source }) => source?.compacted))
+      missing.push(`any records that compaction has removed from offsets ${base}-${end - 1} of shard ${shard}`);
     if (bounds.staleSince !== undefined)
       missing.push(`offsets from ${bounds.end} of shard ${shard}, which the snapshot could not read`);
   }
@@ -32,7 +34,7 @@ export function reportOn(
     missing.length > MAX_NAMED && `${missing.length - MAX_NAMED} more ranges of offsets`,
     saved.shards.some(({ openFrom }) => openFrom !== undefined) && 'transactions that were open at the snapshot',
     'other positions. Queues and RocketMQ groups start at the first record, and MQTT sessions after the last',
-    hold && `the definition of ${hold.name}. Its messages wait until it is declared again`,
+    hold && `the definition of ${hold.name}. Its messages wait until a queue with the topic's name is declared`,
     tableSettingsOf(saved.settings) &&
       `its table. To start a new one: robust-server topic alter ${row.name} --table-to STORE`,
     saved.mirror && `its link to the source ${saved.mirror.source}`,

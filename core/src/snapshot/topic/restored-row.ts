@@ -21,7 +21,8 @@ export function restoredRow(
   const original = topicOf({ ...saved, shards: saved.shards.length }, policy);
   const annotations = {
     ...Object.fromEntries(Object.entries(original.annotations ?? {}).filter(([key]) => KEPT_ANNOTATIONS.test(key))),
-    ...(name === saved.name && { ...claimAnnotations(original), ...retainedAnnotations(original) }),
+    ...claimAnnotations(original),
+    ...(name === saved.name && retainedAnnotations(original)),
   };
   const { annotations: _, ...own } = saved.overrides;
   const renamed = { ...saved, name, mirror: undefined, overrides: { ...own, annotations } };

@@ -18,7 +18,7 @@ import { rowsOf } from '../../meta/rows-of.ts';
 import { openSealed, type ShardEnvironment } from '../../shard/environment.ts';
 import type { SavedSegment, SavedTopic } from '../format.ts';
 import type { PartSources, PlannedShard } from '../restore-archives.ts';
-import { type Part, planShard, withKeptSegments } from '../restore-plan.ts';
+import { isKeptFor, type Part, planShard, withKeptSegments } from '../restore-plan.ts';
 import { batchesIn } from '../save-shard.ts';
 
 export interface ShardSources {
@@ -30,6 +30,7 @@ export interface ShardSources {
 
 export interface SavedShards {
   readonly saved: SavedTopic;
+  readonly takenAt: number;
   readonly segments: ReadonlyMap<number, readonly SavedSegment[]>;
   /** Those that keep the topic's segments, by shard. */
   readonly kept: ReadonlyMap<number, readonly StoredReference[]>;
@@ -46,7 +47,7 @@ export async function findSources(
   const { id, settings, shards } = from.saved;
   const [cut = { logStart: 0, end: 0, epoch: 0 }, saved = []] = [shards[shard], from.segments.get(shard)];
   const [live, head] = [await meta.get(liveKey(id)), await meta.get(headKey(id, shard))];
-  const kept = from.kept.get(shard) ?? [];
+  const kept = from.kept.get(shard)?.filter(({ reference }) => isKeptFor(cut, from.takenAt, reference.kept)) ?? [];
   const found = new Map<string, ShardSources['shared'][number]>();
   // the rows of a deleted topic are about to become kept ones, so their guard never holds
   const whileLive = { key: liveKey(id), revision: live?.revision ?? Number.MAX_SAFE_INTEGER };

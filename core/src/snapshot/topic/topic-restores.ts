@@ -22,7 +22,7 @@ import type { SavedTopic } from '../format.ts';
 import { indexesOf } from '../live-topics.ts';
 import type { ShardPlan } from '../restore-plan.ts';
 import { withPin } from '../scheduled/pins.ts';
-import { newestFirst, type SnapshotTopics } from './find.ts';
+import { chooseSnapshot, type FoundTopic, newestFirst } from './find.ts';
 import { reportOn } from './report.ts';
 import { endedKey, RESTORES, RestoreRow, type TopicRestore } from './restore-row.ts';
 import { restoredRow } from './restored-row.ts';
@@ -33,10 +33,6 @@ const POLL_MS = 5000;
 /** Then the restore fails, and its name is free again. */
 const MAX_FAILURES = 120;
 const KEEP_ENDED_MS = 86_400_000;
-
-export interface FoundTopic extends SnapshotTopics {
-  readonly saved: SavedTopic;
-}
 
 export interface TopicRestoresOptions {
   readonly storage: InternalStorage;
@@ -76,8 +72,12 @@ export class TopicRestores {
     const known = await this.status(name);
     if (known?.state === 'running' && known.from.name === topic && !isDryRun) return known;
     const planned = await withStore(async (store): Promise<TopicRestore> => {
-      const found = await this.#find(store, topic, at);
+      const snapshots = newestFirst(store, { ...this.#environment, cluster: this.#options.cluster }, at);
+      const { found, earlier } = await chooseSnapshot(snapshots, topic, at, storage.topic(topic));
       const { saved, manifest } = found;
+      const more =
+        earlier &&
+        `An earlier snapshot has records that this one lacks: ${commandFor(topic, earlier.manifest, `${topic}-earlier`)}`;
       const from = {
         name: topic,
         id: saved.id,
@@ -86,7 +86,7 @@ export class TopicRestores {
         takenAt: manifest.takenAt,
       };
       if (known?.state === 'running' || (await storage.hasTopic(name)))
-        throw existsError(name, from, storage.topic(name));
+        throw existsError(name, from, storage.topic(name), more);
       const row = this.#rowOf(saved, { id: random.uuid(), name });
       await storage.createTopic(name, { overrides: { ...row.overrides, shards: row.shards }, validateOnly: true });
       const shards = await this.#savedShards(found);
@@ -96,6 +96,7 @@ export class TopicRestores {
       const notes = [
         ...(isDryRun ? await restoreState(found, topicOf(row, storage.policy), true) : []),
         ...report.notes,
+        ...(more ? [more] : []),
       ];
       const counts = { copiedBytes: 0, node: mayRun ? nodeId : 0, tries: 0, failures: 0 };
       return { name, id: row.id, from, state: 'planned', shards: row.shards, ...report, notes, ...counts };
@@ -142,33 +143,18 @@ export class TopicRestores {
     }
   }
 
-  /** Prefers a deleted topic to the one that has taken its name, unless a time is given. */
-  async #find(store: BlobStore, name: string, at: number | undefined): Promise<FoundTopic> {
-    const liveId = at === undefined ? this.#options.storage.topic(name)?.id : undefined;
-    let newest: FoundTopic | undefined;
-    for await (const snapshot of newestFirst(store, { ...this.#environment, cluster: this.#options.cluster }, at)) {
-      const saved = snapshot.topics.find((one) => one.name === name);
-      if (saved !== undefined && saved.id !== liveId) return { ...snapshot, saved };
-      newest ??= saved && { ...snapshot, saved };
-    }
-    if (newest !== undefined) return newest;
-    const when = at === undefined ? '' : ` up to ${new Date(at).toISOString()}`;
-    throw new RobustError('SNAPSHOT_UNKNOWN', `no snapshot${when} has the topic ${name}`, {
-      hint: 'Check the name. `robust-server snapshot ls` lists the snapshots',
-    });
-  }
-
   #rowOf(saved: SavedTopic, target: Pick<TopicRow, 'id' | 'name'>): TopicRow {
     return restoredRow(saved, target, this.#options.storage.policy, this.#environment.engines);
   }
 
-  async #savedShards({ folder, saved }: FoundTopic): Promise<SavedShards> {
+  async #savedShards({ folder, manifest, saved }: FoundTopic): Promise<SavedShards> {
     const own = (await readReferences(this.#environment.meta)).filter(
       ({ reference: { topicId, kept, isReleased } }) => topicId === saved.id && kept && !isReleased,
     );
     const mayShare = (await this.#options.storage.findNodeWithout('kept-segments')) === undefined;
     return {
       saved,
+      takenAt: manifest.takenAt,
       segments: await folder.segments(saved),
       kept: Map.groupBy(own, (one) => one.reference.shard),
       mayShare,
@@ -249,13 +235,16 @@ function mayPass(error: unknown): boolean {
   );
 }
 
-function existsError(name: string, from: TopicRestore['from'], existing?: Topic): StorageError {
-  const isRecreated = name === from.name && existing !== undefined && existing.id !== from.id;
-  const what = isRecreated
-    ? 'was created again after its deletion, perhaps by a client'
-    : 'exists or is being restored';
-  const command = `robust-server topic restore ${from.name} --at ${new Date(from.takenAt).toISOString()}`;
+function existsError(name: string, from: TopicRestore['from'], existing?: Topic, more?: string): StorageError {
+  let what = 'exists or is being restored';
+  if (existing?.annotations?.[ORIGINAL_ANNOTATION] === from.id) what = 'is restored already';
+  else if (name === from.name && existing && existing.id !== from.id)
+    what = 'was created again after its deletion, perhaps by a client';
   return new StorageError('TOPIC_EXISTS', `topic ${name} ${what}, and a restore never overwrites`, {
-    hint: `Restore it under another name: ${command} --as ${name}-restored`,
+    hint: `Restore it under another name: ${commandFor(from.name, from, `${name}-restored`)}${more ? `\n${more}` : ''}`,
   });
+}
+
+function commandFor(topic: string, { takenAt }: { readonly takenAt: number }, as: string): string {
+  return `robust-server topic restore ${topic} --at ${new Date(takenAt).toISOString()} --as ${as}`;
 }

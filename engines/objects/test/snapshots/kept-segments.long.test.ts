@@ -1,5 +1,6 @@
 /** What stores keep for scheduled snapshots, and for how long. */
 import { silentLogger } from '@robustmq/core';
+import { KeptSegments, servicesOf } from '@robustmq/core/internal';
 import { expect, test, vi } from 'vitest';
 import { errorResponse } from '../support/bucket.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
@@ -103,6 +104,35 @@ test('a drill follows a kept segment that production moves meanwhile', async () 
     ...KEYS,
     'fourth',
   ]);
+});
+
+test('an erasure just after the deletion keeps nothing', async () => {
+  const world = await backedUp(ON_BUCKET);
+  const kept = servicesOf(world.storage()).get(KeptSegments);
+  expect(
+    await world.clock.run(
+      world
+        .storage()
+        .deleteTopic('orders')
+        .then(() => kept.erase('orders')),
+    ),
+  ).toBe(true);
+  await world.wait(DAY);
+  expect(world.inStore('first')).toBe(false);
+});
+
+test('after an upgrade, records are kept before the next snapshot', async () => {
+  const world = await backedUp(ON_BUCKET, { everyMs: HOUR });
+  await world.skip(HOUR);
+  const deletes = (await world.cluster.rows('cluster/backed-up')).map(({ key }) => key);
+  await world.cluster.meta.commit({ id: 'as in the older release', deletes });
+  world.cluster.running[0].process.kill();
+  await world.cluster.start(1);
+  await world.pass(10_000);
+  await world.commit('deletion');
+  await world.wait(DAY);
+  await world.backup.restoreTopic('orders');
+  expect(await keysOf(world, 'orders')).toEqual(KEYS);
 });
 
 test('a full store gives up what it keeps, with a warning', async () => {

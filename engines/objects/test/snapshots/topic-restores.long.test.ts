@@ -1,5 +1,6 @@
 import { encodeBatch, StorageError } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
+import { readAll } from '../../../../core/test/storage/harness.ts';
 import { NO_FAULTS } from '../support/fault-profile.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { backedUp, KEYS, MISTAKES } from './mistakes.ts';
@@ -90,11 +91,44 @@ test.each(Object.keys(KINDS))('a %s topic comes back with committed transactions
 test.each(Object.keys(KINDS))('a %s topic comes back after compaction was turned on', async (kind) => {
   const world = await backedUp(KINDS[kind]);
   await world.clock.run(world.storage().alterTopic('orders', { cleanup: 'compact', minDirtyRatio: 0 }));
-  for (const key of [...KEYS, 'last']) await world.write('orders', key, 2000);
+  for (const key of ['second', 'third', 'last']) await world.write('orders', key, 2000);
   await world.wait(3 * DAY);
-  expect(await world.offsetsOf('orders')).not.toContain(0);
+  expect(await world.offsetsOf('orders')).not.toContain(1);
   await world.backup.restoreTopic('orders', { as: 'before', at: world.at });
   expect(await world.offsetsOf('before')).toEqual([0, 1, 2]);
+});
+
+test.each(['bucket', 'archived'])('compaction that merges the segments of a %s topic is undone', async (kind) => {
+  const world = await open({ orders: { ...KINDS[kind], segment: { bytes: 1024 } } });
+  for (const key of ['a', 'b', 'c', 'c', 'b', 'd']) await world.write('orders', key, 2000);
+  await world.pass(3 * MINUTE);
+  const at = world.clock.wall();
+  const alter = (changes) => world.clock.run(world.storage().alterTopic('orders', changes));
+  const count = async (name) => (await world.clock.run(readAll(world.cluster.shard(name, 0).shard))).length;
+  await alter({ cleanup: 'compact', minDirtyRatio: 0, segment: { bytes: 1 << 20 } });
+  for (let hour = 0; hour < 30; hour++) await world.skip(HOUR);
+  await world.backup.restoreTopic('orders', { as: 'before', at });
+  expect([await count('orders'), await count('before')]).toEqual([4, 6]);
+  // now snapshots leave the compacted segments to the store
+  await alter({ cleanup: 'delete' });
+  await world.pass(3 * MINUTE);
+  await world.clock.run(world.storage().deleteTopic('orders'));
+  for (let hour = 0; hour < 30; hour++) await world.skip(HOUR);
+  await world.backup.restoreTopic('orders');
+  expect(await count('orders')).toBe(4);
+});
+
+test('without a time, a restore passes over the snapshots that a mistake has emptied, or names the earlier one', async () => {
+  const world = await backedUp(ON_BUCKET);
+  await world.commit('trim');
+  await world.backup.restoreTopic('orders', { as: 'copy' });
+  await world.write('orders', 'later');
+  await world.pass(2 * MINUTE);
+  const { notes } = await world.backup.restoreTopic('orders', { as: 'newer' });
+  const at = Date.parse(/earlier snapshot has records .* --at (\S+)/.exec(notes.join('\n'))[1]);
+  await world.backup.restoreTopic('orders', { as: 'earlier', at });
+  const found = [await keysOf(world, 'copy'), await keysOf(world, 'newer'), await keysOf(world, 'earlier')];
+  expect(found).toEqual([KEYS, ['later'], KEYS]);
 });
 
 test('a restore never overwrites, and prefers the deleted topic to the one that has its name', async () => {

@@ -160,7 +160,7 @@ export class Checks {
     for (const { name, id } of storage.topics())
       if (this.#workload.topics.get(name).id !== id) this.#violation('restore', 'deleted topic', name);
     for (const shard of this.#workload.shards) {
-      if (shard.topic.settings.engine === 'hot' && !shard.topic.settings.archive) continue;
+      if (!shard.topic.overrides.engine && !shard.topic.overrides.archive) continue;
       const ranges = archived.filter((row) => row.shard === `${shard.topic.id}/${shard.index}`);
       const promisedTo = this.#now - (shard.topic.settings.engine === 'hot' ? ARCHIVED_AFTER_MS : 0);
       const expected = retained(shard).filter(

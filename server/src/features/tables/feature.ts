@@ -50,7 +50,7 @@ function topicExtension(context: AdminContext, parts: NodeParts): TopicExtension
     deleteQuery: {
       dropTable: 'true: also delete its tables and their files. By default a table catches up first, and is kept',
     },
-    delete: (name, query, next) => deleteTopic(context, name, parseSwitch('dropTable', query.dropTable), next),
+    delete: (name, { query }, next) => deleteTopic(context, name, parseSwitch('dropTable', query.dropTable), next),
     stored: (topic) => ({ tables: tableCosts(context.engines(), tablesOfTopic(context, topic)) }),
     forecast(policy, settings, load) {
       const memoryBytes = parts.memoryPlan.sectionBytes(TABLES);

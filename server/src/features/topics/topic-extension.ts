@@ -13,7 +13,11 @@ export interface TopicExtension {
   /** The switches that `delete` reads from the query, with their descriptions. */
   readonly deleteQuery?: Readonly<Record<string, string>>;
   /** Wraps the deletion, which `next` continues. @returns the fields of the response, if any */
-  delete?(name: string, query: Readonly<Record<string, string>>, next: DeleteTopic): Promise<object | undefined>;
+  delete?(
+    name: string,
+    request: FastifyRequest<{ Querystring: Record<string, string> }>,
+    next: DeleteTopic,
+  ): Promise<object | undefined>;
   /** What it stores for the topic outside the log, by field of the response. */
   stored?(topic: Topic): Readonly<Record<string, readonly StoredCost[]>>;
   /** Adds its own cost to a forecast. */

@@ -201,7 +201,7 @@ function deleteRoute(app: FastifyInstance, { storage, topicExtensions }: AdminCo
       let remove: DeleteTopic = async (options) => void (await storage().deleteTopic(name, options));
       for (const { delete: wrap } of topicExtensions) {
         const next = remove;
-        if (wrap) remove = (options) => wrap(name, request.query, (own) => next({ ...options, ...own }));
+        if (wrap) remove = (options) => wrap(name, request, (own) => next({ ...options, ...own }));
       }
       return (await remove()) ?? reply.code(204).send();
     },

@@ -1,6 +1,6 @@
 /** Says what a deletion or a change of settings would destroy, and whether a backup can bring it back. */
 import { lagFrom, Pace, type SegmentInfo, type ShardOffsets, type Topic, type TopicSettings } from '@robustmq/core';
-import { knownRetentions, settlesWithin } from '@robustmq/core/internal';
+import { knownRetentions, ORIGINAL_ANNOTATION, readReferences, settlesWithin } from '@robustmq/core/internal';
 import { formatUnit } from '@robustmq/core/internal/cli';
 import type { AdminContext } from '../../admin/context.ts';
 import { roughSize } from '../../cli/progress.ts';
@@ -77,11 +77,20 @@ export async function effectsOf(
     const [backup, text] = (await inTime(
       backupOf(context, topic, losses, { erases, isDeleted: !after, signal: ended.signal }),
     )) ?? ['unknown', 'Could not tell whether a snapshot has them.'];
-    const amount = `${after === undefined ? '' : 'up to '}${pluralize(records, 'record')} (${roughSize(bytes)})`;
+    const amount = `up to ${pluralize(records, 'record')} (${roughSize(bytes)})`;
     return { records, bytes, backup, changes, lines: [...lines, `This deletes ${amount}.`, text] };
   } finally {
     ended.abort();
   }
+}
+
+/** What the erasure of a name gives up of topics that are deleted already. */
+export async function keptEffects({ storage }: AdminContext, name: string): Promise<EffectsJson | undefined> {
+  const bytes = (await readReferences(storage().environment.meta))
+    .filter(({ reference: { kept, isReleased } }) => kept?.name === name && !isReleased)
+    .reduce((sum, { reference }) => sum + reference.row.bytes, 0);
+  const line = `This erases ${roughSize(bytes)} of records with this name that were deleted earlier.`;
+  return bytes > 0 ? { bytes, backup: 'no', changes: [], lines: [line] } : undefined;
 }
 
 function changesOf({ settings, origins }: Topic, after: TopicSettings): EffectsJson['changes'] {
@@ -137,7 +146,7 @@ async function backupOf(
   losses: readonly Loss[],
   { erases, isDeleted, signal }: { erases: boolean; isDeleted: boolean; signal: AbortSignal },
 ): Promise<Backup> {
-  const staysAs = isDeleted ? '' : ` --as ${topic.name}-before`;
+  const as = isDeleted ? topic.name : `${topic.name}-before`;
   const { meta } = context.storage().environment;
   const snapshots = context.services.get(NodeSnapshots);
   if (!snapshots.hasLocation) return ['no', 'No backup can bring them back: no snapshot location is configured.'];
@@ -145,19 +154,25 @@ async function backupOf(
   return await snapshots.withStore(signal, async (store): Promise<Backup> => {
     let searched = 0;
     for await (const { folder, manifest, topics } of newestFirst(store, { meta, cluster: snapshots.cluster })) {
-      const saved = topics.find(({ id }) => id === topic.id);
+      const saved = [topic.id, topic.annotations?.[ORIGINAL_ANNOTATION]].flatMap(
+        (id) => topics.find((one) => one.id === id) ?? [],
+      )[0];
       if (saved === undefined && ++searched < MAX_SNAPSHOTS) continue;
       if (saved === undefined) break;
       const isLeftOut = [...(await folder.segments(saved)).values()].flat().some(({ archived }) => archived);
-      const isKept = !erases && (await knownRetentions(meta, topic.id, context.clock.wall())).length > 0;
+      const isKept =
+        !(erases && saved.name === topic.name) &&
+        (await knownRetentions(meta, saved.id, context.clock.wall())).length > 0;
       const at = new Date(manifest.takenAt).toISOString();
       if (isLeftOut && !isKept) return ['no', `The snapshot of ${at} cannot bring back those in an archive or bucket.`];
+      if (isLeftOut && (await context.storage().findNodeWithout('kept-segments')) !== undefined)
+        return ['unknown', 'Could not tell whether a snapshot keeps them: a node runs an older release.'];
       const newer = countFrom(
         losses,
         saved.shards.map(({ end }) => end),
       );
       if (newer === countFrom(losses, [])) break;
-      const command = `robust-server topic restore ${topic.name} --at ${at}${staysAs}`;
+      const command = `robust-server topic restore ${saved.name} --at ${at}${as === saved.name ? '' : ` --as ${as}`}`;
       const which = newer === 0 ? 'them back' : `back all but the newest ${pluralize(newer, 'record')}`;
       return [newer === 0 ? 'yes' : 'partly', `A snapshot can bring ${which}: ${command}`];
     }

@@ -17,7 +17,7 @@ import { parseTime } from '../records/reset-target.ts';
 import { NodeSnapshots } from '../snapshots/node-snapshots.ts';
 import type { TopicExtension } from '../topics/topic-extension.ts';
 import { findTopic } from '../topics/topic-routes.ts';
-import { effectsOf } from './effects.ts';
+import { effectsOf, keptEffects } from './effects.ts';
 
 const NAME = { type: 'string', minLength: 1, maxLength: 249 };
 const RESTORE = objectSchema(['topic'], {
@@ -123,11 +123,15 @@ function previewRoutes(app: FastifyInstance, context: AdminContext): void {
     async (request) => {
       const [{ name }, { settings, erase = false }, storage] = [request.params, request.body, context.storage()];
       allow(request, settings === undefined ? 'delete' : 'alter', name);
+      if (erase) allow(request, 'alter');
+      const kept = erase ? await keptEffects(context, name) : undefined;
+      if (kept && storage.topic(name) === undefined) return kept;
       const topic = findTopic(context, name);
       const options = { validateOnly: true, allowWeakerDurability: true };
       const after = settings && (await storage.alterTopic(name, withSharing(storage, name, settings), options));
       if (after === undefined && topic.internal) throw new RobustError('TOPIC_INVALID', `${name} is an internal topic`);
-      return await effectsOf(context, topic, after?.settings, erase);
+      const effects = await effectsOf(context, topic, after?.settings, erase);
+      return { ...effects, lines: [...effects.lines, ...(kept?.lines ?? [])] };
     },
   );
 
@@ -167,16 +171,17 @@ function previewRoutes(app: FastifyInstance, context: AdminContext): void {
   );
 }
 
-/** An earlier topic with the same name keeps its records, unless the name is free. */
+/** It also covers earlier topics with the same name. Like a restore it needs an admin, since it damages the backup. */
 function erasing({ storage }: AdminContext): TopicExtension {
   return {
-    deleteQuery: { erase: 'true: keep none of its archived and bucket records for scheduled snapshots' },
-    async delete(name, query, next) {
-      if (!parseSwitch('erase', query.erase)) return await next();
-      const [topic, segments] = [storage().topic(name), servicesOf(storage()).get(KeptSegments)];
-      if (topic === undefined && (await segments?.giveUp(({ kept }) => kept?.name === name))) return undefined;
+    deleteQuery: { erase: 'true: keep no archived or bucket records with its name for scheduled snapshots' },
+    async delete(name, request, next) {
+      if (!parseSwitch('erase', request.query.erase)) return await next();
+      allow(request, 'alter');
+      const erase = async () => await servicesOf(storage()).get(KeptSegments)?.erase(name);
+      if (storage().topic(name) === undefined && (await erase())) return undefined;
       const response = await next({ erase: true });
-      await segments?.giveUp(({ topicId }) => topicId === topic?.id);
+      await erase();
       return response;
     },
   };

@@ -127,7 +127,7 @@ const topicDelete: Command = {
     ...ADMIN_FLAG,
     ...Object.assign({}, ...TOPIC_VIEWS.map(({ deleteFlags }) => deleteFlags)),
     erase: {
-      help: 'Keep none of its archived and bucket records for scheduled snapshots; also works after a deletion',
+      help: 'Keep no archived or bucket records with this name for snapshots, also of earlier deletions',
     },
     'dry-run': DRY_RUN_FLAG,
     json: JSON_FLAG,

@@ -35,7 +35,7 @@ export const topicRestore: Command = {
       throw new RobustError(error.code, `topic ${name} was not restored: ${error.message}`, error);
     const done = `${state === 'planned' ? 'could be ' : ''}restored${name === from.name ? '' : ` as ${name}`}`;
     const snapshot = `snapshot ${from.snapshot} of ${new Date(from.takenAt).toISOString()}`;
-    const size = `${pluralize(records, 'record')}, ${roughSize(bytes + sharedBytes)}`;
+    const size = `${records > 0 ? 'up to ' : ''}${pluralize(records, 'record')}, ${roughSize(bytes + sharedBytes)}`;
     const lines = [
       `Topic ${from.name} ${done} from ${snapshot}: ${size}.`,
       'New records follow a gap in the offsets.',
