@@ -69,6 +69,8 @@ export class BridgeDeadLetters {
   /** Retained messages are offered again on each connection. For those that were kept: whether they end it. */
   readonly #retained = new Map<string, boolean>();
   #opening: Promise<Topic> | undefined;
+  /** Of the latest outgoing ones. A message is offered again if the connection ends just after its letter is stored. */
+  readonly #sources = new Map<string, true>();
   #pendingBytes = 0;
   readonly #written = new Condition();
 
@@ -88,7 +90,8 @@ export class BridgeDeadLetters {
     const { message, place, closes = false } = refused;
     const key = message.retain ? keyOf(message) : undefined;
     if (message.qos === 0 && this.#pendingBytes > MAX_PENDING_BYTES) return;
-    const isKept = key !== undefined && place === undefined && this.#retained.has(key);
+    const source = place && `${place.shard.topic.id} ${place.shard.index} ${place.offset} ${keyOf(message)}`;
+    const isKept = source === undefined ? key !== undefined && this.#retained.has(key) : this.#sources.has(source);
     const bytes = LETTER_OVERHEAD_BYTES + message.topic.length + message.payload.length;
     this.#pendingBytes += bytes;
     let isDone = isKept || (await this.#write(refused));
@@ -97,6 +100,7 @@ export class BridgeDeadLetters {
       isDone = !connection.hasEnded && (await this.#write(refused));
     }
     this.#pendingBytes -= bytes;
+    if (isDone && source !== undefined) lruSet(this.#sources, source, true);
     if (isDone && key !== undefined) lruSet(this.#retained, key, closes);
     if (this.#pendingBytes === 0) this.#written.notifyAll();
   }

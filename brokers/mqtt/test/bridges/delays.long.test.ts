@@ -16,11 +16,11 @@ const TICK_MS = 100;
  */
 async function run(
   streams,
-  { seconds = 60, qos = 1, isLimited = (_now) => true, each = async (_peer, _site, _tick) => {} } = {},
+  { seconds = 60, qos = 1, version = 4, isLimited = (_now) => true, each = async (_peer, _site, _tick) => {} } = {},
 ) {
   const clock = new VirtualClock();
   const peer = new SimulatedPeer(clock);
-  const site = await openSite(peer, clock, new SeededRandom(1), 4);
+  const site = await openSite(peer, clock, new SeededRandom(1), version);
   await site.until(() => site.info().state === 'connected');
   const [sent, began] = [[], clock.monotonic()];
   const isBad = (name, payload, retain) => retain || name.startsWith('out/no') || payload.length > LIMIT;
@@ -156,4 +156,26 @@ test('an oversized message is given up on a link that keeps failing by itself', 
     { seconds: 400, each },
   );
   expect(dead).toMatchObject([{ stream: 0 }]);
+});
+
+test.each([
+  ['a restart, while more are published', 2, (site, tick) => tick === 160 && site.restart(false)],
+  ['a denial', 2, () => {}, [160, 600]],
+  ['a denial', 1, () => {}, [160, 600]],
+])('a jam keeps the order through %s (QoS %i)', async (_, qos, act, [from, to] = []) => {
+  let [answer, isDenied] = [undefined, false];
+  const each = async (peer, site, tick) => {
+    answer ??= peer.answer;
+    const isJammed = tick < (from === undefined ? 340 : 180);
+    isDenied = tick >= from && tick < to;
+    peer.answer = (name, ...rest) =>
+      isJammed ? 'close' : isDenied && name === 'out/a0' ? 'deny and close' : answer(name, ...rest);
+    await act(site, tick);
+  };
+  const backlog = { name: 'a', bytes: 500, names: 3, perTick: 400, count: 400, first: 1 };
+  const streams = [backlog, { name: 'a', bytes: 500, names: 3, perTick: 2, count: 900, first: 2 }];
+  const { sent, delivered } = await run(streams, { qos, each, version: 5, seconds: 130 });
+  const byName = (all) => Object.groupBy(new Set(all), (one) => one.split(' ')[0]);
+  const shortened = (all) => all.map((one) => one.trim());
+  expect(byName(shortened(delivered))).toEqual(byName(shortened(sent)));
 });

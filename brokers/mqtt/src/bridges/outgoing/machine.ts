@@ -10,7 +10,7 @@ import { REASON } from '../../codec/reason-codes.ts';
 import { FAILURE } from '../../session/session.ts';
 import { EMPTY_PUBLISH } from '../client-codec.ts';
 import { MAX_WINDOW } from '../settings.ts';
-import { isSuspect, type OutgoingMessage, precedesHeld, type Refusal, type State } from './message.ts';
+import { isSuspect, type OutgoingMessage, type Refusal, type State } from './message.ts';
 import { type Ending, Refusals } from './refusals.ts';
 
 /** The first delay before a message is tried again. */
@@ -125,14 +125,17 @@ export class Outgoing {
     Object.assign(message, { state: 'queued', original, packet: current, isHeld });
     if (!isReturned) message.position = ++this.#positions;
     else message.refusal = undefined;
-    message.mustBeResent ||= !isHeld && this.#port?.precedesHeld(message, original.topic) === true;
+    message.isAhead ||= !isHeld && this.#port?.precedesHeld(message, original.topic) === true;
     if (original.qos > 0) this.#messages.set(original.packetId, message);
     if (packet === undefined) this.#end(message);
     else if (packet === 'too_large') this.#refused(message, REASON.packetTooLarge, now);
     else if (packet.qos === 0 && original.qos > 0) {
       this.#end(message);
       this.#enqueue({ ...newMessage(packet), position: message.position });
-    } else if (message.refusal !== undefined && (message.refusal.verdict !== 'retry' || isSuspect(message)))
+    } else if (
+      message.refusal !== undefined &&
+      (message.refusal.verdict !== 'retry' || isSuspect(message) || isDeniedAhead(message))
+    )
       this.#follow(message, now);
     else this.#enqueue(message);
   }
@@ -142,13 +145,15 @@ export class Outgoing {
     const port = this.#port;
     if (port === undefined) return false;
     this.#queueDue(now);
-    for (const message of this.refusals.makeRoom(this.#line, this.#messages, now)) this.#hold(message, port);
+    const isBehind = (one: OutgoingMessage): boolean => port.behindHeld(one) !== undefined;
+    for (const message of this.refusals.makeRoom(this.#line, this.#messages, isBehind, now)) this.#hold(message, port);
     while (port.isWritable()) {
       const message = this.#proof?.message ?? this.#next(port, now);
       if (message === undefined)
         return this.#inFlight.size < port.window && this.#line.filter(({ isHeld }) => !isHeld).length < MAX_WINDOW;
       const { packet } = message;
-      const mayHold = packet.qos > 0 && !message.mustBeResent && !this.refusals.mayOvertake(message, now);
+      const mayHold =
+        packet.qos > 0 && !message.mustBeResent && !message.isAhead && !this.refusals.mayOvertake(message, now);
       if (mayHold && port.behindHeld(message) !== undefined) this.#hold(message, port);
       else if (this.#proof === undefined && this.refusals.skips(message, now)) {
         this.#leaveLine(message, 'dead-lettering');
@@ -300,13 +305,13 @@ export class Outgoing {
     const isEarlier = (one: OutgoingMessage): boolean =>
       one.state === 'awaited' && (one.position === 0 || one.packet.topic === topic)
         ? port.precedesHeld(one, topic)
-        : precedesHeld(one) && one.packet.topic === topic;
+        : one.isAhead === true && one.packet.topic === topic;
     return isHeld && (port.isCatchingUp(topic) || this.#all().some(isEarlier));
   }
 
   /** While the held messages of a busy name are being sent, it must stop adding to them. */
   #waitsForHeld(message: OutgoingMessage, port: OutgoingPort): boolean {
-    if (message.packet.qos === 0 || precedesHeld(message) || port.behindHeld(message) !== 'accepted') return false;
+    if (message.packet.qos === 0 || message.isAhead || port.behindHeld(message) !== 'accepted') return false;
     return this.#line.filter(({ isHeld }) => !isHeld).length < MAX_WINDOW / 2;
   }
 
@@ -378,5 +383,11 @@ function newMessage(packet: Publish): OutgoingMessage {
 
 /** Later messages overtake one that the other broker has refused, but not one that the link may have failed. */
 function blocksName(message: OutgoingMessage): boolean {
-  return message.state === 'retrying' && isSuspect(message) && message.finding !== 'blamed';
+  return (
+    message.state === 'retrying' && (isDeniedAhead(message) || (isSuspect(message) && message.finding !== 'blamed'))
+  );
+}
+
+function isDeniedAhead({ isAhead, refusal }: OutgoingMessage): boolean {
+  return isAhead === true && refusal?.answer === REASON.notAuthorized;
 }

@@ -31,8 +31,10 @@ export interface OutgoingMessage {
   isHeld: boolean;
   /** It was in flight when a connection ended, so the other broker may have it. */
   isInDoubt: boolean;
-  /** It precedes the held messages with its name, or may have. Holding it could reorder it, or deliver it twice. */
+  /** It is in doubt, and may have passed before its name was refused. Holding it unasked could deliver it twice. */
   mustBeResent?: boolean;
+  /** It has stayed in the window while later messages with its name were held. */
+  isAhead?: boolean;
   /** A later retained message with its name was sent, and must not be replaced. */
   isSuperseded?: boolean;
   /** The connections that ended at this message since the link last failed by itself. */
@@ -62,8 +64,4 @@ export function textOf(refusal: Refusal): string {
 /** Any message can be in flight when a link breaks, so one strike says little. */
 export function isSuspect({ strikes }: OutgoingMessage): boolean {
   return strikes > 1;
-}
-
-export function precedesHeld({ mustBeResent, isHeld }: OutgoingMessage): boolean {
-  return mustBeResent === true && !isHeld;
 }

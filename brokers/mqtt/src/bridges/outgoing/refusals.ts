@@ -3,14 +3,7 @@ import { REASON } from '../../codec/reason-codes.ts';
 import { FAILURE } from '../../session/session.ts';
 import { MAX_WINDOW } from '../settings.ts';
 import { Culprits, RULE_COUNT, SMALL_BYTES } from './culprits.ts';
-import {
-  isSuspect,
-  type NameAnswer,
-  type OutgoingMessage,
-  precedesHeld,
-  type Refusal,
-  type Verdict,
-} from './message.ts';
+import { isSuspect, type NameAnswer, type OutgoingMessage, type Refusal, type Verdict } from './message.ts';
 
 /**
  * The strikes after which a message, and not the link, is taken to end connections. It is `known` if others pass while
@@ -29,6 +22,8 @@ const BLAME_MS = 2000;
 const MAX_EXPOSURE_MS = 60_000;
 /** A message may test an earlier one only this soon after its strike. Later, the other broker may have recovered. */
 const TEST_WITHIN_MS = 30_000;
+/** By then, denied messages that are ahead of held ones expire as soon as they are held. */
+const MAX_AHEAD_MS = 86_400_000;
 const DOUBT_MS = 600_000;
 /** The strikes that it takes to blame a message, once another has shown that the other broker works. */
 const PROOFS = 3;
@@ -63,6 +58,7 @@ export class Refusals {
   readonly #streak = { strikes: 0, since: 0 };
   #doubtsLinkUntil = -Infinity;
   #blamedAt = -Infinity;
+  #aheadDeniedAt: number | undefined;
   #accepted = 0;
   /** This message may overtake one that ends connections, to test whether the other broker accepts any. */
   #test: { readonly message: OutgoingMessage; readonly until: number } | undefined;
@@ -78,9 +74,12 @@ export class Refusals {
 
   answered(message: OutgoingMessage, reason: number, all: Iterable<OutgoingMessage>, now: number): void {
     const isDenied = reason === REASON.notAuthorized;
-    this.#denial = isDenied ? { at: now, isRetry: message.isHeld || message.mustBeResent === true } : undefined;
+    this.#denial = isDenied
+      ? { at: now, isRetry: !!(message.isHeld || message.mustBeResent || message.isAhead) }
+      : undefined;
     if (message.strikes > 0) this.#acquit(all, now);
     if (reason >= FAILURE) return;
+    if (message.isAhead) this.#aheadDeniedAt = undefined;
     this.#accepted++;
     this.#streak.strikes = 0;
     this.#culprits.passed(message.packet);
@@ -135,6 +134,7 @@ export class Refusals {
   makeRoom(
     line: readonly OutgoingMessage[],
     byId: ReadonlyMap<number, OutgoingMessage>,
+    isBehindHeld: (message: OutgoingMessage) => boolean,
     now: number,
   ): OutgoingMessage[] {
     if (!this.#isJammed(line, now - JAM_MS)) return [];
@@ -144,12 +144,13 @@ export class Refusals {
     return [...Map.groupBy(own, ({ packet }) => packet.topic).values()].flatMap((all) => {
       const [first] = all;
       if (!first || (first.strikes === 0 && first.packet.payload.length <= this.#culprits.accepted.ever)) return [];
-      const from =
-        all.findLastIndex((one) => one.strikes > 0 || one.mustBeResent || (one.isInDoubt && one.packet.qos === 2)) + 1;
+      const stays = (one: OutgoingMessage): boolean =>
+        one.isAhead || (!isBehindHeld(one) && (one.strikes > 0 || (one.isInDoubt && one.packet.qos === 2)));
+      const from = all.findLastIndex(stays) + 1;
       // a much smaller one stays as a test
       const to = all.findIndex((one, at) => at >= from && this.#isMuchSmaller(one, first));
       const moved = all.slice(from, to < 0 ? undefined : to);
-      for (const one of moved.length > 0 ? all.slice(0, from) : []) one.mustBeResent = true;
+      for (const one of moved.length > 0 ? all.slice(0, from) : []) one.isAhead = true;
       return moved;
     });
   }
@@ -203,7 +204,7 @@ export class Refusals {
 
   /** The next message in order, unless that ends connections too, or is as large as one that has failed. */
   #chooseTest(suspect: OutgoingMessage, line: readonly OutgoingMessage[], now: number): void {
-    const isEarly = ({ isHeld, mustBeResent }: OutgoingMessage): boolean => isHeld || mustBeResent === true;
+    const isEarly = ({ isHeld, isAhead }: OutgoingMessage): boolean => isHeld || isAhead === true;
     const later = line
       .filter(({ packet }) => packet.topic === suspect.packet.topic && packet.qos > 0)
       .filter((one) => !isEarly(suspect) || isEarly(one) || this.#isMuchSmaller(one, suspect));
@@ -211,9 +212,7 @@ export class Refusals {
     const limit = Math.min(...failed.filter((bytes) => bytes > SMALL_BYTES));
     const rank = ({ finding, strikes, packet }: OutgoingMessage): number =>
       finding ? strikes : +(packet.payload.length >= limit || this.#culprits.isTooLarge(packet));
-    const [message] = later.sort(
-      (a, b) => rank(a) - rank(b) || +precedesHeld(b) - +precedesHeld(a) || +b.isHeld - +a.isHeld,
-    );
+    const [message] = later.sort((a, b) => rank(a) - rank(b) || +!a.isAhead - +!b.isAhead || +b.isHeld - +a.isHeld);
     this.#test = message && { message, until: now + TEST_WITHIN_MS };
   }
 
@@ -257,8 +256,11 @@ export class Refusals {
     const { topic } = packet;
     const forMs = now - (message.refusal?.since ?? now);
     if (ABOUT_PAYLOAD.includes(answer)) return 'dead-letter';
-    if (answer === REASON.notAuthorized) return 'hold';
-    const mayHold = !isHeld && !message.mustBeResent;
+    // holding it would put it behind the later ones
+    if (answer === REASON.notAuthorized && message.isAhead) this.#aheadDeniedAt ??= now;
+    if (answer === REASON.notAuthorized)
+      return message.isAhead && now - (this.#aheadDeniedAt ?? now) < MAX_AHEAD_MS ? 'retry' : 'hold';
+    const mayHold = !isHeld && !message.mustBeResent && !message.isAhead;
     // the suspects of many names fill the window by themselves
     const isJammed = packet.qos === 1 && mayHold && isSuspect(message) && this.#isJammed(all, now - 2 * JAM_MS);
     if (answer === 'closed' && isJammed && finding !== 'blamed') return 'hold';
