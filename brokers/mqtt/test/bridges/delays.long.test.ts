@@ -1,7 +1,8 @@
 /** How long valid messages wait while others end the connection, as they do with MQTT 3.1.1. */
 import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { closeWorlds } from '../../../common/test/state/world.ts';
+import { BridgeDeadLetters } from '../../src/bridges/dead-letters.ts';
 import { SimulatedPeer } from './simulated-peer.ts';
 import { openSite } from './simulated-site.ts';
 
@@ -178,4 +179,23 @@ test.each([
   const byName = (all) => Object.groupBy(new Set(all), (one) => one.split(' ')[0]);
   const shortened = (all) => all.map((one) => one.trim());
   expect(byName(shortened(delivered))).toEqual(byName(shortened(sent)));
+});
+
+test('a dead letter is stored once, although the connection ends just after that', async () => {
+  const { keep } = BridgeDeadLetters.prototype;
+  let stored: (() => void) | undefined;
+  const spy = vi.spyOn(BridgeDeadLetters.prototype, 'keep').mockImplementationOnce(async function (...given) {
+    await keep.apply(this, given);
+    await new Promise((resolve) => (stored = resolve));
+  });
+  onTestFinished(() => spy.mockRestore());
+  const each = async (peer) => {
+    if (stored === undefined || spy.mock.calls.length > 1) return;
+    peer.cut();
+    await new Promise(setImmediate);
+    stored();
+    stored = undefined;
+  };
+  const { dead } = await run([{ name: 'a', bytes: 5000, count: 1 }, SMALL], { each, seconds: 20 });
+  expect([spy.mock.calls.length, dead.length]).toEqual([2, 1]);
 });
