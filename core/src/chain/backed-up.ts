@@ -26,6 +26,8 @@ export interface Keep {
 
 export interface KnownRetention {
   readonly retention: Retention;
+  /** The wall time from which backups know it. */
+  readonly from: number;
   /** The wall time from which backups know another one, or have their own copy of the topic. */
   readonly until?: number;
 }
@@ -71,11 +73,12 @@ export async function recordBackedUp(
     stored.size > 0 || (await readKeep(writer.meta)) ? [{ key: KEY, value: keepCodec.encode(keep) }] : [];
   for (const [id, before] of stored) {
     const [key, retention] = [`${KEY}/${id}`, current.get(id)];
+    const same = before.find((one) => one.until === undefined && isDeepStrictEqual(one.retention, retention));
     const ended = before
-      .filter((one) => one.until !== undefined || !isDeepStrictEqual(one.retention, retention))
+      .filter((one) => one !== same)
       .map((one) => ({ until: keep.triedAt, ...one }))
       .filter(({ until }) => isStillKept(keep, until, keep.triedAt));
-    const known = retention === undefined ? ended : [...ended, { retention }];
+    const known = retention === undefined ? ended : [...ended, same ?? { retention, from: keep.triedAt }];
     if (known.length === 0) await writer.meta.commit({ id: writer.random.uuid(), deletes: [key] });
     else if (!isDeepStrictEqual(known, before)) puts.push({ key, value: topicCodec.encode({ known }) });
   }

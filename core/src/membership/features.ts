@@ -124,8 +124,7 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     since: '0.1.3',
     what: 'segments that are kept for snapshots, or shared by restored topics',
     risk: 'It deletes segments that a restored topic uses, and never erases kept ones',
-    toClear:
-      'Restart each node with `snapshots.keepDeleted: false`. Delete each restored topic, or move it to another instance',
+    toClear: 'Restart each node with `snapshots.keepDeleted: false`. Delete the restored topics that are listed',
   },
   'large-queues': {
     since: '0.1.2',

@@ -84,6 +84,8 @@ export interface SavedTopic {
   readonly overrides: TopicOverrides;
   readonly settings: TopicSettings;
   readonly shards: readonly SavedShard[];
+  /** @internal The latest `HeadRow.trims.since` of its shards. */
+  readonly trimmedSince?: number;
   /** @internal */
   readonly mirror?: MirrorRow | undefined;
   /** @internal */

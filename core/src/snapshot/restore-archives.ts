@@ -189,7 +189,8 @@ export class RestoreArchives implements PartSources {
         for (const { isDeleted, ...range } of absent)
           found.push({ ...at, ...range, cause: isDeleted ? 'deleted' : 'lost' });
         for (const { base, end, isDamaged } of parts) if (isDamaged) found.push({ ...at, base, end, cause: 'damaged' });
-        const fromArchive = parts.filter(({ source, end }) => source && end <= bounds.end);
+        const kept = new Set(this.#kept.get(`${topic.id}/${shard}`)?.map(({ segment }) => segment.id));
+        const fromArchive = parts.filter(({ source, end }) => source && end <= bounds.end && !kept.has(source.id));
         if (fromArchive[0] && isCompacted(this.#topics.get(topic.id) ?? topic))
           found.push({ ...at, base: fromArchive[0].base, end: fromArchive.at(-1)?.end ?? 0, cause: 'compacted' });
         const compacted = parts.findLast(({ isAfterCut, source }) => isAfterCut && source?.compacted);

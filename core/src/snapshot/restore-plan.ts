@@ -51,8 +51,8 @@ export type Listed = Pick<ArchivedShard, 'shard' | 'logStart' | 'segments' | 'ne
   readonly keptFrom?: number;
 };
 
-/** Between the keeping of a segment and its removal from the chain. */
-const MAX_REMOVAL_MS = 600_000;
+/** Between the keeping of a segment and its removal from the chain, on clocks that may differ. */
+const MAX_REMOVAL_MS = 10_000;
 
 /** A segment that its topic had lost before the cut would bring back records that the snapshot does not have. */
 export function isKeptFor(

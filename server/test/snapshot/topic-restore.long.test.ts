@@ -133,6 +133,7 @@ test('a deletion says which records no backup has', async () => {
   await run(bare, 'topic create orders');
   await append(bare, 'orders', ['a']);
   expect(await run(bare, 'topic delete orders --dry-run')).toContain('no snapshot location is configured');
+  expect(await run(bare, 'topic delete orders --drop-table --dry-run')).toContain('also deletes its table');
   const node = await site.start('other', ['snapshots.dir=./snapshots']);
   await run(node, 'topic create orders');
   await append(node, 'orders', ['a']);

@@ -2,7 +2,7 @@
 import type { Topic } from '../../adapter.ts';
 import { type KnownRetention, knownRetentions, readKeep } from '../../chain/backed-up.ts';
 import { firstAppendAt, type SegmentRow } from '../../chain/chain.ts';
-import { referencePut } from '../../chain/references.ts';
+import { readReferences, referencePut } from '../../chain/references.ts';
 import { putAll } from '../../meta/put-all.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import type { ShardEnvironment } from '../environment.ts';
@@ -14,6 +14,23 @@ export function keepInLog(log: LogView, rows: readonly SegmentRow[]): Promise<vo
   const { environment, topic, index } = log;
   const expired = ({ retention }: KnownRetention) => rowsPastRetention(log, retention, deletionTime(environment.clock));
   return keep(environment, topic, new Map(rows.map((row) => [row, index])), expired);
+}
+
+/** Backups copy a compacted topic, so the results of its passes are not kept in turn. */
+export async function keepBeforeCompaction(log: LogView, rows: readonly SegmentRow[]): Promise<void> {
+  const { meta, clock, engines } = log.environment;
+  if (!rows.some(({ instance }) => engines.get(instance)?.engine.shelf)) return;
+  const from = (await knownRetentions(meta, log.topic.id, deletionTime(clock))).at(-1)?.from;
+  if (from === undefined) return;
+  const sources = (await readReferences(meta)).flatMap(({ reference: { topicId, shard, row, kept } }) =>
+    topicId === log.topic.id && shard === log.index && kept && kept.since >= from ? row : [],
+  );
+  const isResult = (row: SegmentRow) =>
+    row.compacted && sources.some(({ base, end }) => base < row.end && end > row.base);
+  await keepInLog(
+    log,
+    rows.filter((row) => !isResult(row)),
+  );
 }
 
 /** @param rows with the index of their shard */

@@ -23,7 +23,7 @@ import { isPinned } from '../pins.ts';
 import { useSegment } from '../read/reading.ts';
 import { delegateDeletion } from './drops.ts';
 import { appendedFrom } from './grouping.ts';
-import { keepInLog } from './keep.ts';
+import { keepBeforeCompaction } from './keep.ts';
 import { markMoved } from './moved-segments.ts';
 import { OPEN_TRANSACTION, pinsOn } from './pinned.ts';
 
@@ -79,12 +79,7 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
   const last = rows.at(-1);
   if (first === undefined || last === undefined) return false;
   await log.own();
-  // each pass would otherwise keep the result of the previous one
-  if (options.compacted)
-    await keepInLog(
-      log,
-      rows.filter((row) => !row.compacted),
-    );
+  if (options.compacted) await keepBeforeCompaction(log, rows);
   const { environment } = log;
   const { seq, id, head } = log.recorder.takeSeq();
   const content = async (): Promise<CopyContent> => {

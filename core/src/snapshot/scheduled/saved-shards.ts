@@ -38,6 +38,7 @@ export interface ShardCopy {
   hasTimedOut?: boolean;
   /** It may have been trimmed by mistake since the last finished snapshot. */
   isTrimmed?: boolean;
+  trimmedSince?: number | undefined;
 }
 
 export interface CopyOptions extends LiveCluster {
@@ -130,6 +131,7 @@ export class ShardCopier {
     const mayLeaveOut = !isAlwaysCopied(topic);
     copy.isTrimmed ||=
       mayLeaveOut && logStart > copy.bounds.logStart && (found.trimmedSince ?? 0) > copy.savedAt - MAX_SKEW_MS;
+    copy.trimmedSince = mayLeaveOut ? found.trimmedSince : undefined;
     const copied = (segments: readonly SavedSegment[]): void => {
       const reached = segments.at(-1)?.end ?? 0;
       if (isCompacted(topic) || reached < Math.max(copy.bounds.end, logStart + 1))

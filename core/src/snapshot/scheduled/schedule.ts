@@ -116,8 +116,8 @@ export class SnapshotSchedule {
       const ageMs = Math.abs(clock.wall() - (this.row?.newest?.takenAt ?? 0));
       this.#dueAt = clock.monotonic() + everyMs - ageMs;
     }
-    // after an upgrade, the existing snapshots need it long before the next one is due
-    if (!this.#hasKeep && this.row?.newest && !(await readKeep(meta))) await this.#recordKeep();
+    // after an upgrade or a change of the settings, it must not wait for the next snapshot
+    if (!this.#hasKeep && this.row?.newest && (await readKeep(meta))?.keepMs !== this.#keepMs) await this.#recordKeep();
     this.#hasKeep = true;
     if (clock.monotonic() < this.#dueAt) return;
     const owner = this.row?.node ?? node;
@@ -140,10 +140,15 @@ export class SnapshotSchedule {
     }
   }
 
+  get #keepMs(): number {
+    const { keepMs, everyMs, keepsDeleted = true } = this.#options;
+    return keepsDeleted ? Math.max(keepMs, 2 * everyMs) : 0;
+  }
+
   /** Precedes each snapshot, so that the stores keep what it leaves to them. */
   async #recordKeep(): Promise<void> {
-    const { meta, clock, logger, everyMs, keepsDeleted = true, copiesArchives } = this.#options;
-    const keepMs = keepsDeleted ? Math.max(this.#options.keepMs, 2 * everyMs) : 0;
+    const { meta, clock, logger, keepsDeleted = true, copiesArchives } = this.#options;
+    const keepMs = this.#keepMs;
     const topics = keepsDeleted && !copiesArchives ? leftOutTopics(this.#options) : new Map();
     if (topics.size > 0 && !(await readKeep(meta))?.keepMs) logger.warn({ keepMs }, NOW_KEPT);
     const times = { triedAt: Math.floor(clock.wall()), newestAt: this.row?.newest?.takenAt ?? 0 };

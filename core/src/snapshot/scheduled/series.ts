@@ -238,6 +238,7 @@ export class Series {
           copies.flatMap(({ segments }) => segments.slice(from, to)),
           (segment) => segment.id,
         );
+      const trimmedSince = copies.reduce((latest, copy) => Math.max(latest, copy.trimmedSince ?? 0), 0);
       saved.push({
         name,
         id,
@@ -245,6 +246,7 @@ export class Series {
         settings,
         shards,
         segments: [...(await put(0, -1)), ...(await put(-1))],
+        ...(trimmedSince > 0 && { trimmedSince }),
         ...stored,
       });
     }

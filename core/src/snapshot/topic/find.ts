@@ -1,5 +1,4 @@
 /** Looks for topics in the snapshots of a running cluster, and of those that it has replaced. */
-import type { Topic } from '../../adapter.ts';
 import type { BlobStore } from '../../engine.ts';
 import type { Meta } from '../../meta/port.ts';
 import { collect } from '../../runtime/async/collect.ts';
@@ -41,38 +40,6 @@ export async function* newestFirst(
     const topics = manifest && (await collect(folder.topics(manifest)).catch(skip));
     if (manifest && topics) yield { folder, manifest, topics };
   }
-}
-
-/**
- * With a time, it is the newest snapshot that has the name. Without one, a deleted topic is preferred to the one that
- * has taken its name, and the snapshot before a mistake to those that the mistake has left empty.
- * @returns also the last snapshot before an earlier mistake, if it has records that the chosen one lacks
- */
-export async function chooseSnapshot(
-  snapshots: AsyncIterable<SnapshotTopics>,
-  name: string,
-  at: number | undefined,
-  live: Topic | undefined,
-): Promise<{ found: FoundTopic; earlier: FoundTopic | undefined }> {
-  const hasRecords = ({ shards }: SavedTopic): boolean => shards.some(({ logStart, end }) => end > logStart);
-  const rank = ({ saved }: FoundTopic): number => 2 * +(saved.id !== live?.id) + +hasRecords(saved);
-  const lacks = ({ saved }: FoundTopic, { id, shards }: SavedTopic): boolean =>
-    id !== saved.id || shards.some(({ logStart }, shard) => logStart < (saved.shards[shard]?.logStart ?? 0));
-  let [found, earlier]: (FoundTopic | undefined)[] = [];
-  for await (const snapshot of snapshots) {
-    const saved = snapshot.topics.find((one) => one.name === name);
-    const next = saved && { ...snapshot, saved };
-    if (next && (found === undefined || rank(next) > rank(found))) [found, earlier] = [next, undefined];
-    else if (next && found?.manifest.spared?.includes(next.manifest.takenAt) && hasRecords(next.saved))
-      earlier ??= lacks(found, next.saved) ? next : undefined;
-    const isOldest = earlier !== undefined || snapshot.manifest.takenAt <= (found?.manifest.spared?.[0] ?? Infinity);
-    if (found && (at !== undefined || (rank(found) === 3 && isOldest))) break;
-  }
-  if (found !== undefined) return { found, earlier };
-  const when = at === undefined ? '' : ` up to ${new Date(at).toISOString()}`;
-  throw new RobustError('SNAPSHOT_UNKNOWN', `no snapshot${when} has the topic ${name}`, {
-    hint: 'Check the name. `robust-server snapshot ls` lists the snapshots',
-  });
 }
 
 /** For a snapshot that is damaged, or was pruned meanwhile. */

@@ -22,7 +22,8 @@ import type { SavedTopic } from '../format.ts';
 import { indexesOf } from '../live-topics.ts';
 import type { ShardPlan } from '../restore-plan.ts';
 import { withPin } from '../scheduled/pins.ts';
-import { chooseSnapshot, type FoundTopic, newestFirst } from './find.ts';
+import { chooseSnapshot } from './choose.ts';
+import { type FoundTopic, newestFirst } from './find.ts';
 import { reportOn } from './report.ts';
 import { endedKey, RESTORES, RestoreRow, type TopicRestore } from './restore-row.ts';
 import { restoredRow } from './restored-row.ts';
@@ -73,11 +74,11 @@ export class TopicRestores {
     if (known?.state === 'running' && known.from.name === topic && !isDryRun) return known;
     const planned = await withStore(async (store): Promise<TopicRestore> => {
       const snapshots = newestFirst(store, { ...this.#environment, cluster: this.#options.cluster }, at);
-      const { found, earlier } = await chooseSnapshot(snapshots, topic, at, storage.topic(topic));
+      const [found, ...others] = await chooseSnapshot(snapshots, topic, at, storage.topic(topic));
       const { saved, manifest } = found;
-      const more =
-        earlier &&
-        `An earlier snapshot has records that this one lacks: ${commandFor(topic, earlier.manifest, `${topic}-earlier`)}`;
+      const more = others.map(
+        ({ label, manifest }) => `Another snapshot, ${label}: ${commandFor(topic, manifest, `${topic}-other`)}`,
+      );
       const from = {
         name: topic,
         id: saved.id,
@@ -96,7 +97,7 @@ export class TopicRestores {
       const notes = [
         ...(isDryRun ? await restoreState(found, topicOf(row, storage.policy), true) : []),
         ...report.notes,
-        ...(more ? [more] : []),
+        ...more,
       ];
       const counts = { copiedBytes: 0, node: mayRun ? nodeId : 0, tries: 0, failures: 0 };
       return { name, id: row.id, from, state: 'planned', shards: row.shards, ...report, notes, ...counts };
@@ -235,13 +236,18 @@ function mayPass(error: unknown): boolean {
   );
 }
 
-function existsError(name: string, from: TopicRestore['from'], existing?: Topic, more?: string): StorageError {
+function existsError(
+  name: string,
+  from: TopicRestore['from'],
+  existing?: Topic,
+  more: readonly string[] = [],
+): StorageError {
   let what = 'exists or is being restored';
   if (existing?.annotations?.[ORIGINAL_ANNOTATION] === from.id) what = 'is restored already';
   else if (name === from.name && existing && existing.id !== from.id)
     what = 'was created again after its deletion, perhaps by a client';
   return new StorageError('TOPIC_EXISTS', `topic ${name} ${what}, and a restore never overwrites`, {
-    hint: `Restore it under another name: ${commandFor(from.name, from, `${name}-restored`)}${more ? `\n${more}` : ''}`,
+    hint: [`Restore it under another name: ${commandFor(from.name, from, `${name}-restored`)}`, ...more].join('\n'),
   });
 }
 

@@ -135,6 +135,18 @@ test('after an upgrade, records are kept before the next snapshot', async () => 
   expect(await keysOf(world, 'orders')).toEqual(KEYS);
 });
 
+test('a restart with keepDeleted: false gives up what is kept within minutes', async () => {
+  const settings = { everyMs: HOUR };
+  const world = await backedUp(ON_BUCKET, settings);
+  await world.skip(HOUR);
+  await world.commit('deletion');
+  world.cluster.running[0].process.kill();
+  Object.assign(settings, { keepsDeleted: false });
+  await world.cluster.start(1);
+  await world.pass(5 * MINUTE);
+  expect(world.inStore('first')).toBe(false);
+});
+
 test('a full store gives up what it keeps, with a warning', async () => {
   const world = await backedUp(ON_BUCKET, {}, { wanted: ON_BUCKET });
   const warn = vi.fn();

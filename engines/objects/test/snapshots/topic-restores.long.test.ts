@@ -112,23 +112,51 @@ test.each(['bucket', 'archived'])('compaction that merges the segments of a %s t
   // now snapshots leave the compacted segments to the store
   await alter({ cleanup: 'delete' });
   await world.pass(3 * MINUTE);
+  const later = world.clock.wall();
+  await alter({ cleanup: 'compact' });
+  for (let hour = 0; hour < 30; hour++) await world.write('orders', 'a', 2000).then(() => world.skip(HOUR));
+  expect((await world.cluster.rows('cluster/references/')).length).toBeLessThan(20);
+  await world.backup.restoreTopic('orders', { as: 'compacted', at: later });
+  expect(await count('compacted')).toBe(4);
+  const drill = await world.backup.restored({ until: at, takesOver: false });
+  expect(drill.unrestored).toEqual([]);
+  await alter({ cleanup: 'delete' });
+  await world.pass(3 * MINUTE);
+  const left = await count('orders');
   await world.clock.run(world.storage().deleteTopic('orders'));
   for (let hour = 0; hour < 30; hour++) await world.skip(HOUR);
   await world.backup.restoreTopic('orders');
-  expect(await count('orders')).toBe(4);
+  expect(await count('orders')).toBe(left);
 });
 
-test('without a time, a restore passes over the snapshots that a mistake has emptied, or names the earlier one', async () => {
-  const world = await backedUp(ON_BUCKET);
-  await world.commit('trim');
-  await world.backup.restoreTopic('orders', { as: 'copy' });
-  await world.write('orders', 'later');
+test.each(['trim', 'retention'])(
+  'without a time, a restore goes back before the %s of a busy topic',
+  async (mistake) => {
+    const world = await backedUp(ON_BUCKET, {}, { other: {} });
+    await world.write('other', 'key');
+    await world.commit('deletion').then(() => world.backup.restoreTopic('orders'));
+    await world.write('orders', 'fourth', 2000);
+    await world.pass(3 * MINUTE);
+    await world.commit(mistake);
+    await world.clock.run(world.storage().alterTopic('orders', { retention: { ms: 7 * DAY } }));
+    await world.write('orders', 'later');
+    await world.clock.run(world.storage().deleteTopic('other'));
+    await world.pass(2 * MINUTE);
+    const { notes } = await world.backup.restoreTopic('orders', { as: 'copy' });
+    const at = Date.parse(/the newest: .* --at (\S+)/.exec(notes.join('\n'))[1]);
+    await world.backup.restoreTopic('orders', { as: 'newest', at });
+    expect(await keysOf(world, 'copy')).toEqual([...KEYS, 'fourth']);
+    expect(await keysOf(world, 'newest')).toContain('later');
+  },
+);
+
+test('a topic whose records had expired comes back empty, with its latest settings', async () => {
+  const world = await backedUp({ retention: { ms: 5 * MINUTE } });
+  await world.wait(30 * MINUTE, 5 * MINUTE);
+  await world.clock.run(world.storage().alterTopic('orders', { shards: 3 }));
   await world.pass(2 * MINUTE);
-  const { notes } = await world.backup.restoreTopic('orders', { as: 'newer' });
-  const at = Date.parse(/earlier snapshot has records .* --at (\S+)/.exec(notes.join('\n'))[1]);
-  await world.backup.restoreTopic('orders', { as: 'earlier', at });
-  const found = [await keysOf(world, 'copy'), await keysOf(world, 'newer'), await keysOf(world, 'earlier')];
-  expect(found).toEqual([KEYS, ['later'], KEYS]);
+  await world.commit('deletion');
+  expect(await world.backup.restoreTopic('orders')).toMatchObject({ records: 0, shards: 3 });
 });
 
 test('a restore never overwrites, and prefers the deleted topic to the one that has its name', async () => {

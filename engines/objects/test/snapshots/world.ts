@@ -9,7 +9,8 @@ import { Backup } from './backup.ts';
 export const ON_BUCKET = { engine: 'lake', segment: { bytes: 1024 } };
 export const ARCHIVED = { archive: { to: 'lake', within: 10_000 } };
 
-export async function open(topics, { size = 1, ...settings } = {}) {
+export async function open(topics, settings: { size?: number } = {}) {
+  const { size = 1 } = settings;
   const cluster = new YearCluster(
     new SeededRandom(1),
     JSON.stringify(topics).includes('lake') ? { lake: 'objects' } : {},

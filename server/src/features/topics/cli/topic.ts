@@ -137,7 +137,10 @@ const topicDelete: Command = {
     const [[name], erase] = [call.operands, call.flags.has('erase')];
     if (call.flags.has('dry-run')) {
       const effects = await new AdminClient(call).json<EffectsJson>('POST', `${topicPath(call)}/effects`, { erase });
-      return printResult(call, { effects }, () => `Topic ${name} could be deleted.\n${effectsText(effects)}`);
+      const table = call.flags.has('drop-table')
+        ? 'This also deletes its table and its files. No snapshot has them.\n'
+        : '';
+      return printResult(call, { effects }, () => `Topic ${name} could be deleted.\n${effectsText(effects)}${table}`);
     }
     const effects = await askEffects(call, topicPath(call), { erase });
     const query = [...TOPIC_VIEWS.flatMap((view) => view.deleteQuery(call)), ...(erase ? ['erase=true'] : [])].join(
