@@ -97,7 +97,7 @@ const node = [
   route('POST /api/v1/mirror/topics/{name}/resume', [...ALTER, 'alter topic'], { params: topic, status: 400 }),
   route('POST /api/v1/mirror/topics/{name}/verify', [...ALTER, 'read topic'], { params: topic, status: 400 }),
   route('POST /api/v1/snapshots', ALTER, { status: 400 }),
-  route('GET /api/v1/deleted-topics', ALTER),
+  route('GET /api/v1/deleted-topics', ALTER, { status: 400 }),
   route('POST /api/v1/topic-restores', [...ALTER, 'create topic'], { body: ({ topic }) => ({ topic }), status: 400 }),
   route('GET /api/v1/topic-restores/{name}', ALTER, { params: topic, status: 404 }),
 ];
@@ -168,8 +168,8 @@ const topics = [
     params: topic,
     body: { settings: { shards: 2 }, validateOnly: true },
   }),
-  route('POST /api/v1/topics/{name}/effects', ['describe topic', 'delete topic'], { params: topic, body: {} }),
-  route('POST /api/v1/topics/{name}/effects, of a change', ['describe topic', 'alter topic'], {
+  route('POST /api/v1/topics/{name}/effects', ['delete topic'], { params: topic, body: {} }),
+  route('POST /api/v1/topics/{name}/effects, of a change', ['alter topic'], {
     params: topic,
     body: { settings: { retention: { ms: 1000 } } },
   }),
