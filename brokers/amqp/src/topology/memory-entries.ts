@@ -58,9 +58,11 @@ export class MemoryEntries {
   }
 
   /** Sends the full state to a node that has just started. */
-  resync(node: number): Promise<void> {
+  async resync(node: number): Promise<void> {
     this.#outgoing.delete(node);
-    return this.#send(node);
+    await this.#send(node);
+    // the first call may have used a connection to its previous process
+    if (!this.#outgoing.has(node)) await this.#send(node);
   }
 
   /**
