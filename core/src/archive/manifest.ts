@@ -33,7 +33,7 @@ export interface ArchiveManifest {
   readonly kept?: readonly KeptSegment[];
 }
 
-/** @internal A segment whose records its topic has lost, and that is kept for scheduled snapshots. */
+/** A segment whose records its topic has lost, and that is kept for scheduled snapshots. */
 export interface KeptSegment {
   readonly topicId: string;
   readonly shard: number;

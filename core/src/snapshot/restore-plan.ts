@@ -55,12 +55,8 @@ export type Listed = Pick<ArchivedShard, 'shard' | 'logStart' | 'segments' | 'ne
 const MAX_REMOVAL_MS = 10_000;
 
 /** A segment that its topic had lost before the cut would bring back records that the snapshot does not have. */
-export function isKeptFor(
-  { staleSince }: SavedShard,
-  takenAt: number,
-  kept: { readonly since: number } | undefined,
-): boolean {
-  return kept !== undefined && kept.since >= (staleSince ?? takenAt) - MAX_REMOVAL_MS;
+export function isKeptFor(cut: SavedShard, takenAt: number, kept: { readonly since: number } | undefined): boolean {
+  return kept !== undefined && kept.since >= (cut.staleSince ?? takenAt) - MAX_REMOVAL_MS;
 }
 
 /** Adds the segments that were kept for snapshots. Each precedes any copy with fewer records that has replaced it. */

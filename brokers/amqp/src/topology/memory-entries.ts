@@ -1,10 +1,13 @@
-import type { Random } from '@robustmq/core';
+import { type Clock, type Random, sleep } from '@robustmq/core';
 import type { Catalog } from './catalog.ts';
 import type { Entry } from './entries.ts';
 import type { EntryUpdate, PeerRequests, Peers } from './peers.ts';
 
 /** Entries per message to another node. */
 const ENTRIES_PER_MESSAGE = 200;
+/** Less than the time for which a starting node waits. */
+const RESYNC_MS = 2500;
+const RETRY_MS = 50;
 
 /** The ordered stream of updates to one other node. After any failure a new stream starts with the full state. */
 interface OutgoingStream {
@@ -58,11 +61,13 @@ export class MemoryEntries {
   }
 
   /** Sends the full state to a node that has just started. */
-  async resync(node: number): Promise<void> {
+  async resync(node: number, clock: Clock): Promise<void> {
     this.#outgoing.delete(node);
-    await this.#send(node);
-    // the first call may have used a connection to its previous process
-    if (!this.#outgoing.has(node)) await this.#send(node);
+    // calls fail until the connection to its previous process is replaced
+    for (const until = clock.monotonic() + RESYNC_MS; ; await sleep({ clock }, RETRY_MS)) {
+      await this.#send(node);
+      if (this.#outgoing.has(node) || clock.monotonic() >= until) return;
+    }
   }
 
   /**

@@ -130,7 +130,7 @@ export class Topology {
     });
     this.#unregisterService = this.#peers?.serve({
       news: (body, from) => this.#memory.receive(body, from),
-      hello: (_, from) => this.#memory.resync(from),
+      hello: (_, from) => this.#memory.resync(from, this.#ctx.clock),
       reach: (revision) => this.#rows.reach(revision),
       applied: () => this.#policyUpdates.finished(),
       usage: (key) => this.#usage.countOf(key),
