@@ -1,9 +1,9 @@
 /**
- * `npm run bench -- topic-restore [--only size|latency|month]`. Each part has its peer in the same run.
+ * `npm run bench -- topic-restore [--only size|disk|bucket|month]`. Each part has its peer in the same run.
  *
  * - Size, `[--mib 25]`: a bucket topic in MinIO is deleted and restored, and then one with ten times as much.
- * - Latency, `[--copy-mib 400]`: another topic gets 500 records a second, before and while a topic on the node's disk
- *   is restored again and again. Such a restore copies every record.
+ * - Disk and bucket, `[--copy-mib 200]`: another topic gets 500 records a second, before and while a topic is restored
+ *   again and again. On the node's disk, that copies every record.
  * - Month: a simulated node with a steady load and scheduled snapshots, with and without `snapshots.keepDeleted`.
  */
 import assert from 'node:assert/strict';
@@ -29,7 +29,7 @@ const RECORD_BYTES = 256 * 1024;
 const SHARDS = 4;
 const flag = (value: string) => ({ type: 'string', default: value }) as const;
 const { values: flags } = parseArgs({
-  options: { only: { type: 'string' }, mib: flag('25'), 'copy-mib': flag('400') },
+  options: { only: { type: 'string' }, mib: flag('25'), 'copy-mib': flag('200') },
 });
 const directory = await mkdtemp(join(tmpdir(), 'robust-bench-restore-'));
 const store = await mkdtemp('/dev/shm/robust-bench-minio-');
@@ -45,7 +45,13 @@ const meter = createServer((incoming, outgoing) => {
   incoming.pipe(forwarded.on('error', () => outgoing.destroy()));
 }).listen(0, '127.0.0.1');
 try {
-  for (const [name, run] of Object.entries({ size, latency, month })) if ((flags.only ?? name) === name) await run();
+  for (const [name, run] of Object.entries({
+    size,
+    disk: () => latency('local'),
+    bucket: () => latency('latency-bucket'),
+    month,
+  }))
+    if ((flags.only ?? name) === name) await run();
 } finally {
   meter.close();
   await minio.stop();
@@ -56,7 +62,10 @@ async function size(): Promise<void> {
   const measure = (bucket: string, mib: number) =>
     withTopic(bucket, `engine: ${bucket}, segment: {bytes: 1MiB, ms: 2s}`, mib, async (node) => {
       await api(node, 'DELETE', '/api/v1/topics/orders');
-      await sleep(5000);
+      // between two snapshots, whose requests would count too
+      const deletedAt = Date.now();
+      await until('a snapshot', async () => (await metric(node, 'snapshot_last_timestamp_seconds')) * 1000 > deletedAt);
+      await sleep(3000);
       const [began, before] = [performance.now(), requests];
       const { bytes, sharedBytes } = await restore(node, 'orders');
       const ms = Math.round(performance.now() - began);
@@ -70,22 +79,27 @@ async function size(): Promise<void> {
   report('requests with ten times the records', tenfold.requests / once.requests, 2);
 }
 
-function latency(): Promise<void> {
-  return withTopic('latency', 'engine: local', Number(flags['copy-mib']), async (node, wire) => {
-    assert.equal(await wire.createTopic('other', 1), 0);
-    const send = () => wire.produce('other', 0, encodeBatch([{ timestamp: 1, key: null, value: randomBytes(1000) }]));
-    const measure = () => pacedLoop(500, 20, (_, done) => void send().then(() => done(), done));
-    const before = await measure();
-    let [isMeasuring, restores] = [true, 0];
-    const restoring = (async () => {
-      while (isMeasuring) await restore(node, `copy-${restores++}`);
-    })();
-    const during = await measure();
-    isMeasuring = false;
-    await restoring;
-    console.table({ before, during }, ['p50Ms', 'p99Ms']);
-    report(`produce p99 during ${restores} restores`, during.p99Ms / before.p99Ms, 1.5);
-  });
+function latency(engine: string): Promise<void> {
+  return withTopic(
+    `latency-${engine === 'local' ? 'disk' : 'bucket'}`,
+    `engine: ${engine}, segment: {bytes: 8MiB, ms: 2s}`,
+    Number(flags['copy-mib']),
+    async (node, wire) => {
+      assert.equal(await wire.createTopic('other', 1), 0);
+      const send = () => wire.produce('other', 0, encodeBatch([{ timestamp: 1, key: null, value: randomBytes(1000) }]));
+      const measure = () => pacedLoop(500, 20, (_, done) => void send().then(() => done(), done));
+      const before = await measure();
+      let [isMeasuring, restores] = [true, 0];
+      const restoring = (async () => {
+        while (isMeasuring) await restore(node, `copy-${restores++}`).then(() => sleep(500));
+      })();
+      const during = await measure();
+      isMeasuring = false;
+      await restoring;
+      console.table({ before, during }, ['p50Ms', 'p99Ms']);
+      report(`produce p99 during ${restores} restores on ${engine}`, during.p99Ms / before.p99Ms, 1.5);
+    },
+  );
 }
 
 async function month(): Promise<void> {
@@ -117,7 +131,9 @@ async function withTopic<T>(
 ): Promise<T> {
   await minio.createBucket(bucket);
   const { region, accessKeyId, secretAccessKey } = minio;
-  const endpoint = bucket === 'latency' ? minio.endpoint : `http://127.0.0.1:${(meter.address() as AddressInfo).port}`;
+  const endpoint = bucket.startsWith('latency')
+    ? minio.endpoint
+    : `http://127.0.0.1:${(meter.address() as AddressInfo).port}`;
   const sets = [
     `engines.${bucket}=${JSON.stringify({ use: 's3', bucket, endpoint, region, accessKeyId, secretAccessKey })}`,
     `snapshots={engine: ${bucket}, every: 10s}`,
@@ -145,7 +161,9 @@ async function withTopic<T>(
 }
 
 async function restore(node: ServerProcess, as: string) {
-  let status = JSON.parse(await api(node, 'POST', '/api/v1/topic-restores', { topic: 'orders', as }));
+  let status = JSON.parse(
+    await api(node, 'POST', '/api/v1/topic-restores', { topic: 'orders', as, at: new Date().toISOString() }),
+  );
   for (let pollMs = 5; status.state === 'running'; pollMs = Math.min(1.1 * pollMs, 500))
     status = JSON.parse(await sleep(pollMs).then(() => api(node, 'GET', `/api/v1/topic-restores/${as}`)));
   assert.equal(status.state, 'done', JSON.stringify(status));

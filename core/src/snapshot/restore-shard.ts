@@ -47,6 +47,8 @@ export interface RestoreShardOptions {
   readonly skips: Skips;
   readonly random: Random;
   readonly signal: AbortSignal;
+  /** Awaited before each chunk is stored. */
+  readonly pace?: (bytes: number) => Promise<void>;
   readonly amend?: Amend | undefined;
   readonly drops?: ((key: string) => boolean) | undefined;
   /** The target for a segment that was stored on `instance`. */
@@ -158,7 +160,7 @@ class Chain {
   }
 
   async add(segment: Part, chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void> {
-    const { topic, now, random, engineFor } = this.#options;
+    const { topic, now, random, engineFor, pace } = this.#options;
     const { base, end, epoch } = segment;
     if (this.#adopted) this.#state = (await unlessDamaged(this.#stateAfter(this.#adopted))) ?? new ShardState();
     this.#adopted = undefined;
@@ -187,6 +189,7 @@ class Chain {
     const batches = async function* (): AsyncGenerator<Uint8Array> {
       try {
         for await (const chunk of chunks) {
+          await pace?.(chunk.length);
           applyChunk(chunk);
           yield chunk;
         }

@@ -19,6 +19,7 @@ import { META_LIMITS } from '../../meta/port.ts';
 import type { Put } from '../../meta/put-all.ts';
 import { pagesOf } from '../../meta/rows-of.ts';
 import { skipsFor } from '../../recovery/skips.ts';
+import { sleep } from '../../runtime/async/sleep.ts';
 import { splitBySize } from '../../runtime/split-by-size.ts';
 import { isArchiveTier } from '../../settings/tiers.ts';
 import { instanceOf, ownDisk, type ShardEnvironment } from '../../shard/environment.ts';
@@ -26,13 +27,14 @@ import type { SnapshotFolder } from '../folder.ts';
 import { forEachConcurrently } from '../jobs.ts';
 import { indexesOf } from '../live-topics.ts';
 import { SEQS_PER_ATTEMPT } from '../restore.ts';
-import { restoreShard } from '../restore-shard.ts';
+import { type RestoreShardOptions, restoreShard } from '../restore-shard.ts';
 import { durableEngine } from '../restored-settings.ts';
 import type { RestoreRow } from './restore-row.ts';
 import { findSources, type SavedShards } from './shard-sources.ts';
 
 /** Clients of other topics share this node's event loop and engines. */
 const SHARD_CONCURRENCY = 2;
+const BYTES_PER_MS = (32 * 2 ** 20) / 1000;
 /** A borrowed segment takes four operations, and twice the bytes of its row. */
 const ROWS_PER_COMMIT = 30;
 const BYTES_PER_COMMIT = META_LIMITS.bytes / 4;
@@ -58,6 +60,12 @@ export async function writeShards(attempt: Attempt): Promise<number[]> {
     reportAt = clock.monotonic() + PROGRESS_MS;
     job.change({ copiedBytes }).catch(() => {}); // the next commit fails in the same way
   };
+  let freeAt = 0;
+  const pace = (bytes: number): Promise<void> => {
+    const waitMs = Math.max(0, freeAt - clock.monotonic());
+    freeAt = clock.monotonic() + waitMs + bytes / BYTES_PER_MS;
+    return waitMs < 1 ? Promise.resolve() : sleep({ clock, signal: attempt.signal }, Math.floor(waitMs));
+  };
   await forEachConcurrently(
     indexesOf(topic),
     SHARD_CONCURRENCY,
@@ -68,13 +76,17 @@ export async function writeShards(attempt: Attempt): Promise<number[]> {
         for (const { bytes } of attempt.segments.get(shard)?.flatMap((one) => one.chunks) ?? []) restored(bytes);
       ends[shard] = head
         ? headCodec.decode(head.value, head.key).reserved
-        : await writeShard({ ...attempt, signal }, shard, restored);
+        : await writeShard({ ...attempt, signal }, shard, { restored, pace });
     },
   );
   return ends;
 }
 
-async function writeShard(attempt: Attempt, shard: number, restored: (bytes: number) => void): Promise<number> {
+async function writeShard(
+  attempt: Attempt,
+  shard: number,
+  progress: Required<Pick<RestoreShardOptions, 'restored' | 'pace'>>,
+): Promise<number> {
   const { environment, job, topic, folder, signal } = attempt;
   const { engines, cluster, clock, random } = environment;
   const { plan, sources, shared } = await findSources(environment, attempt, shard);
@@ -112,7 +124,7 @@ async function writeShard(attempt: Attempt, shard: number, restored: (bytes: num
     random,
     signal,
     engineFor,
-    restored,
+    ...progress,
   });
   const onDisk = (row: SegmentRow): SegmentRow =>
     row.state === 'LOST' ? row : { ...row, ...ownDisk(environment, instanceOf(environment, row.instance)) };
