@@ -169,9 +169,11 @@ export function deleteMatchingOffsets(
 export function tombstoneOf({ id, offsets }: Group, position: Position): StateRecord {
   const { topicId, partition } = position;
   const { topic, at = 0 } = offsets.get(topicId)?.get(partition) ?? {};
-  const isReplaced = [...offsets].some(([otherId, partitions]) => {
+  const ownIndex = [...offsets.keys()].indexOf(topicId);
+  const isReplaced = [...offsets].some(([otherId, partitions], index) => {
     const other = partitions.get(partition);
-    if (other === undefined || other.topic !== topic || other.at <= at) return false;
+    // within one millisecond, the topic that was added later is the newer one
+    if (other === undefined || other.topic !== topic || (other.at - at || index - ownIndex) <= 0) return false;
     return filteredName(otherId)?.suffix === filteredName(topicId)?.suffix;
   });
   return offsetTombstone(id, position, isReplaced ? undefined : topic);

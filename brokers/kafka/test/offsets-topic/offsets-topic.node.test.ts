@@ -181,7 +181,6 @@ it('a deleted topic leaves a tombstone, unless the group has committed in a new 
   await commit(OTHER_GROUP, 2);
   await storage.deleteTopic('t');
   await storage.createTopic('t');
-  clock.shift += 1000;
   await commit(OTHER_GROUP, 3);
   await cleanUp();
   expect(await lines()).toEqual([`${OTHER_GROUP} t-0 at 3`, 'g t-0 deleted']);
