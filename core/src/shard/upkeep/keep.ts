@@ -9,11 +9,20 @@ import type { ShardEnvironment } from '../environment.ts';
 import type { LogView } from '../log-view.ts';
 import { rowsPastRetention } from './pinned.ts';
 
-/** Call it before the rows leave the chain. Those that expire under the retention that a backup knows are not kept. */
-export function keepInLog(log: LogView, rows: readonly SegmentRow[]): Promise<void> {
+/**
+ * Call it before the rows leave the chain. Those that expire under the retention that a backup knows are not kept.
+ * @param wall the time by which the rows have expired, since the deletion clock can step back
+ */
+export function keepInLog(
+  log: LogView,
+  rows: readonly SegmentRow[],
+  wall: number = deletionTime(log.environment.clock),
+): Promise<void> {
   const { environment, topic, index } = log;
-  const expired = ({ retention }: KnownRetention) => rowsPastRetention(log, retention, deletionTime(environment.clock));
-  return keep(environment, topic, new Map(rows.map((row) => [row, index])), expired);
+  // an offset, because the chain may have been read again or trimmed by the time that the retentions are known
+  const expiredTo = ({ retention }: KnownRetention): number =>
+    Math.max(log.logStart, rowsPastRetention(log, retention, wall).at(-1)?.end ?? 0);
+  return keep(environment, topic, new Map(rows.map((row) => [row, index])), expiredTo);
 }
 
 /** Backups copy a compacted topic, so the results of its passes are not kept in turn. */
@@ -38,7 +47,7 @@ export async function keep(
   { meta, random, clock, engines, shortage }: ShardEnvironment,
   { id: topicId, name }: Pick<Topic, 'id' | 'name'>,
   rows: ReadonlyMap<SegmentRow, number>,
-  expiredUnder = (_known: KnownRetention): readonly SegmentRow[] => [],
+  expiredTo = (_known: KnownRetention): number => 0,
 ): Promise<void> {
   const inStores = [...rows].filter(([{ state, bytes, instance }]) => {
     const mayKeep = engines.get(instance)?.engine.shelf !== undefined && !shortage.isStoreFull(instance);
@@ -48,9 +57,9 @@ export async function keep(
   const since = Math.floor(clock.wall());
   const known = await knownRetentions(meta, topicId, deletionTime(clock));
   const kept = { name, since, until: since + ((await readKeep(meta))?.keepMs ?? 0) };
-  const needs = known.map((one) => ({ until: one.until ?? Infinity, expired: new Set(expiredUnder(one)) }));
+  const needs = known.map((one) => ({ until: one.until ?? Infinity, from: expiredTo(one) }));
   const puts = inStores
-    .filter(([row]) => needs.some(({ until, expired }) => firstAppendAt(row) <= until && !expired.has(row)))
+    .filter(([row]) => needs.some(({ until, from }) => firstAppendAt(row) <= until && row.end > from))
     .map(([row, shard]) => referencePut({ topicId, shard, row, kept }));
   await putAll({ meta, random }, puts);
 }

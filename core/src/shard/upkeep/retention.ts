@@ -63,7 +63,7 @@ export async function applyRetention(log: LogView): Promise<void> {
   if (last === undefined) return;
   if (last.end > log.logStart || expired.length > 1 || !isPinned(pinsOn(log, 'unlink'), last)) {
     await log.own();
-    await keepInLog(log, visible(log, last.end));
+    await keepInLog(log, visible(log, last.end), wall);
     await dropRows(log, expired, Math.max(log.logStart, last.end), environment.tuning.deleteGraceMs);
   }
   // its row has the producer state, from which erasure.ts makes a segment once the store has space

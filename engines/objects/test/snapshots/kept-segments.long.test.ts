@@ -2,6 +2,8 @@
 import { silentLogger } from '@robustmq/core';
 import { KeptSegments, servicesOf } from '@robustmq/core/internal';
 import { expect, test, vi } from 'vitest';
+import { keepInLog } from '../../../../core/src/shard/upkeep/keep.ts';
+import { applyRetention } from '../../../../core/src/shard/upkeep/retention.ts';
 import { errorResponse } from '../support/bucket.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { backedUp, KEYS, MISTAKES } from './mistakes.ts';
@@ -31,6 +33,25 @@ test.each(Object.keys(IN_STORES))('%s records that expire as the snapshots expec
   expect([await keysOf(world, 'orders'), await world.cluster.rows('cluster/references/')]).toEqual([[], []]);
   await world.wait(DAY);
   expect(world.inStore('first')).toBe(false);
+});
+
+test('a node that froze while records expired does not keep them after the next owner has deleted them', async () => {
+  const world = await backedUp({ ...ON_BUCKET, retention: { ms: HOUR } });
+  const { log } = world.cluster.shard('orders', 0).shard;
+  const { rows } = log;
+  await world.wait(4 * HOUR);
+  await world.clock.run(keepInLog(log, rows));
+  expect([rows.length > 0, await world.cluster.rows('cluster/references/')]).toEqual([true, []]);
+});
+
+test('expired records are not kept when the deletion clock is corrected while they are deleted', async () => {
+  const world = await backedUp({ ...ON_BUCKET, retention: { ms: HOUR } });
+  const { log } = world.cluster.shard('orders', 0).shard;
+  const { clock } = log.environment;
+  const readings = [clock.wall() + 2 * HOUR];
+  clock.deletion = () => readings.pop() ?? clock.wall();
+  await world.clock.run(applyRetention(log));
+  expect([log.logStart, await world.cluster.rows('cluster/references/')]).toEqual([KEYS.length, []]);
 });
 
 test.each([

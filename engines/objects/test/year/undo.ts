@@ -37,7 +37,10 @@ export class Undo {
 
   async step(): Promise<void> {
     const { cluster, faults } = this.#world;
-    const due = this.#pending.filter(({ dueAt }) => faults.isCalm && dueAt <= cluster.clock.monotonic());
+    const now = cluster.clock.monotonic();
+    // an engine that was opened during an outage needs a few seconds to notice its end
+    const isCalm = faults.isCalm && faults.outageMsSince(now - HOUR / 2) === 0;
+    const due = this.#pending.filter(({ dueAt }) => isCalm && dueAt <= now);
     this.#pending = this.#pending.filter((one) => !due.includes(one));
     for (const mistake of due.filter(({ hasEffect }) => hasEffect()))
       await this.#restore(mistake).catch((error) => this.violations.push(`undo: ${mistake.name}: ${error.stack}`));
