@@ -66,6 +66,15 @@ export function withExpired(base: TableRow, row: TableRow): TableRow {
   return { ...row, skipped };
 }
 
+/** The gaps that a shard has when the table begins to copy it are not missed. Nearly all come from restores. */
+export function withOldGaps<Row extends Pick<TableHead, 'next' | 'restoreGaps'>>(row: Row, { offsets }: LogEnds): Row {
+  const gaps = offsets.flatMap((ends, shard) =>
+    row.next[shard] === undefined ? (ends?.gaps ?? []).map(({ base, end }) => [shard, base, end] as const) : [],
+  );
+  const added = gaps.filter(([shard, base, end]) => skippedByRestores(row, shard, base, end) === 0);
+  return added.length === 0 ? row : { ...row, restoreGaps: [...(row.restoreGaps ?? []), ...added] };
+}
+
 /** Counts the offsets between the table's positions and the ends of `ranges` as missed. */
 export function withRestMissed<Row extends Pick<TableHead, 'next' | 'skipped' | 'missed' | 'restoreGaps'>>(
   row: Row,

@@ -52,9 +52,12 @@ export async function readLogEnds(
   return { offsets, failure };
 }
 
-/** By shard, the number of stable offsets that the table lacks. */
+/** By shard, the number of stable offsets that the table lacks, excluding gaps. */
 export function lagsOf({ offsets }: LogEnds, next: TableHead['next']): (number | undefined)[] {
-  return offsets.map((ends, shard) => ends && Math.max(0, ends.lastStable - (next[shard] ?? ends.logStart)));
+  return offsets.map(
+    (ends, shard) =>
+      ends && lagFrom(next[shard] ?? ends.logStart, { ...ends, logStart: 0, committed: ends.lastStable }),
+  );
 }
 
 /** Counts only the shards whose owners answered. */
@@ -84,8 +87,9 @@ export async function hasBlockedRecords(
   return isFound;
 }
 
-export function hasNewShard({ offsets }: LogEnds, next: TableHead['next']): boolean {
-  return offsets.some((ends, shard) => ends !== undefined && next[shard] === undefined);
+/** Also true without a lag, if the table has yet to pass a gap or has no position in a shard. */
+export function isBehind({ offsets }: LogEnds, next: TableHead['next']): boolean {
+  return offsets.some((ends, shard) => ends !== undefined && (next[shard] ?? -1) < ends.lastStable);
 }
 
 /** How many offsets in [from, to) belong to segments that the shard has lost. */

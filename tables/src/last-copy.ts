@@ -1,7 +1,7 @@
 /** Lets a table catch up before its topic is deleted. */
 import { StorageError, sleep, type Topic } from '@robustmq/core';
 import { errorMessage, tableSettingsOf } from '@robustmq/core/internal';
-import { withRestMissed } from './accounting.ts';
+import { withOldGaps, withRestMissed } from './accounting.ts';
 import { hasBlockedRecords, type LogEnds, readLogEnds, totalLag } from './backlog.ts';
 import type { TableContext } from './context.ts';
 import { keyOf, type ShardRanges } from './table-row.ts';
@@ -29,7 +29,10 @@ export async function deleteWhenCopied(
   const finish = async (tables: readonly TableKey[], ends: LogEnds): Promise<void> => {
     for (const table of tables)
       if (missedAt(context, table, ends) > 0)
-        await context.rows.update(keyOf(table), (row) => ({ ...row, rangesAtDeletion: rangesOf(ends) }));
+        await context.rows.update(keyOf(table), (row) => ({
+          ...withOldGaps(row, ends),
+          rangesAtDeletion: rangesOf(ends),
+        }));
     await remove();
     for (const table of tables) await recordRest(context, topic, table, ends);
   };
@@ -70,7 +73,7 @@ async function obstacleOf(
 
 function missedAt({ rows }: TableContext, table: TableKey, ends: LogEnds): number {
   const head = rows.head(keyOf(table)) ?? { next: {}, missed: 0 };
-  return withRestMissed(head, rangesOf(ends)).missed - head.missed;
+  return withRestMissed(withOldGaps(head, ends), rangesOf(ends)).missed - head.missed;
 }
 
 function rangesOf({ offsets }: LogEnds): ShardRanges {
@@ -138,6 +141,9 @@ async function recordRest(context: TableContext, topic: Topic, table: TableKey, 
   counters.missed.value += missed;
   logger.warn({ topic: topic.name, missed, err: ends.failure }, 'the topic was deleted before its table had caught up');
   await rows
-    .update(keyOf(table), (row) => ({ ...withRestMissed(row, rangesOf(ends)), rangesAtDeletion: undefined }))
+    .update(keyOf(table), (row) => ({
+      ...withRestMissed(withOldGaps(row, ends), rangesOf(ends)),
+      rangesAtDeletion: undefined,
+    }))
     .catch((err: unknown) => logger.warn({ topic: topic.name, err }, 'the missed offsets cannot be recorded'));
 }

@@ -9,7 +9,7 @@ import {
   type Topic,
 } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
-import { addSkipped, skippedByRestores } from './accounting.ts';
+import { addSkipped, skippedByRestores, withOldGaps } from './accounting.ts';
 import { type LogEnds, lostBetween, readLogEnds } from './backlog.ts';
 import { type BatchSpan, ChunkTally } from './chunk-tally.ts';
 import type { TableContext } from './context.ts';
@@ -65,7 +65,7 @@ export class LogCopy {
   readonly #plan: CopyPlan;
   readonly #draft: Draft;
   readonly #next: Record<number, number>;
-  readonly #oldGapsEnd: Record<number, number>;
+  readonly #base: TableRow;
   readonly #pending = new Set<Range>();
   readonly #files: DataFile[] = [];
   readonly #skipped: SkipCounts;
@@ -85,12 +85,10 @@ export class LogCopy {
     this.#chunkBytes = context.chunkBytes;
     this.#inForce = draft.base.inForce;
     this.#next = { ...draft.base.next };
-    this.#oldGapsEnd = { ...draft.base.oldGapsEnd };
+    this.#base = withOldGaps(draft.base, plan.ends);
     this.#skipped = { ...draft.base.skipped };
     const ranges = plan.ends.offsets.flatMap((offsets, shard) => {
       if (offsets === undefined) return [];
-      const lastGap = offsets.gaps?.at(-1);
-      if (this.#next[shard] === undefined && lastGap !== undefined) this.#oldGapsEnd[shard] = lastGap.end;
       if (this.#next[shard] === undefined) addSkipped(this.#skipped, 'beforeTable', offsets.logStart);
       this.#next[shard] ??= offsets.logStart;
       return { shard, from: this.#next[shard], end: offsets.lastStable };
@@ -119,8 +117,7 @@ export class LogCopy {
     const progress = {
       inForce: await this.#settledVersion(),
       next: this.#next,
-      oldGapsEnd: this.#oldGapsEnd,
-      restoreGaps: base.restoreGaps?.filter(([shard, , end]) => end > (this.#next[shard] ?? 0)),
+      restoreGaps: this.#base.restoreGaps?.filter(([shard, , end]) => end > (this.#next[shard] ?? 0)),
       undecoded: base.undecoded + this.#undecoded,
       ambiguous: (base.ambiguous ?? 0) + this.#ambiguous,
       missed: base.missed + this.#missed,
@@ -218,8 +215,8 @@ export class LogCopy {
       const to = stoppedAt ?? next;
       const lost = lostBetween(ends, range.shard, from, to);
       const trimmed = from - range.from;
-      const newFrom = Math.max(from, this.#oldGapsEnd[range.shard] ?? 0);
-      const unused = (base: number, end: number): number => skippedByRestores(this.#draft.base, range.shard, base, end);
+      const newFrom = Math.max(from, this.#base.oldGapsEnd?.[range.shard] ?? 0);
+      const unused = (base: number, end: number): number => skippedByRestores(this.#base, range.shard, base, end);
       const newlyLost = Math.max(0, lostBetween(ends, range.shard, newFrom, to) - unused(newFrom, to));
       const missed = trimmed - unused(range.from, from) + newlyLost;
       this.#missed += missed;

@@ -26,9 +26,9 @@ export interface TableHead {
   readonly missed: number;
   /** Earlier releases keep these counts, but do not add to them. */
   readonly skipped?: Readonly<SkipCounts>;
-  /** By shard, the end of the last gap that its log had when the table began. Those gaps do not count as missed. */
+  /** Written up to 0.1.2. By shard, the gaps below this offset are older than the table, and are not missed. */
   readonly oldGapsEnd?: Readonly<Record<number, number>>;
-  /** Offsets that restores have skipped, and that the table has yet to pass. Absent if it was never restored. */
+  /** Gaps that the table has yet to pass, and that restores left or that predate it. Absent if it never had one. */
   readonly restoreGaps?: readonly (readonly [shard: number, base: number, end: number])[] | undefined;
   /**
    * Set by a restore, until the folder matches the row again. By shard, the rows below `keepBelow` stay even if they

@@ -1,7 +1,7 @@
 import { deletionTime, isStorageError, type Topic } from '@robustmq/core';
 import type { TableSettings } from '@robustmq/core/internal';
 import { withExpired } from './accounting.ts';
-import { hasNewShard, type LogEnds, readLogEnds, totalLag } from './backlog.ts';
+import { isBehind, type LogEnds, readLogEnds, totalLag } from './backlog.ts';
 import type { TableContext } from './context.ts';
 import { dayOf } from './days.ts';
 import { TableFolder } from './folder.ts';
@@ -230,7 +230,7 @@ export class TableWriter {
     const next = rows.head(this.#key)?.next ?? {};
     if (ends !== undefined) this.lag = totalLag(ends, next);
     // an empty shard needs a position too, or records that it loses before their copy would not count as missed
-    const mustCopy = ends !== undefined && (this.lag > 0 || hasNewShard(ends, next));
+    const mustCopy = ends !== undefined && isBehind(ends, next);
     if (ends !== undefined && !mustCopy) this.#copied(startedAt, ends);
     if (!mustCopy && !this.#hasUpkeep(source)) return;
 
