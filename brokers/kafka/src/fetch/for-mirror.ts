@@ -1,18 +1,25 @@
+import type { ShardOffsets } from '@robustmq/core';
 import { forEachBatch, nextOffset } from '@robustmq/core/batch';
-import { type Arrival, arrivalsOf, unmarkedAborts } from '@robustmq/core/internal';
+import { type Arrival, arrivalsOf, gapsIfOpen, unmarkedAborts } from '@robustmq/core/internal';
 import { failure } from '../storage-errors.ts';
 import type { PartitionFetch } from './partition-fetch.ts';
 import { skipMarker } from './skip-marker.ts';
 
 export const MIRROR_CLIENT_ID = 'robustmq-mirror';
+/** Added to a gap's base. Older mirrors ignore an entry beyond the fetched offsets. */
+const GAP_ENTRY = 2 ** 52;
+const MAX_GAPS = 64;
 
 /**
  * Tells a mirror of the aborts that no marker shows. Its list of aborted transactions, which Kafka leaves out of an
  * uncommitted fetch, has the offsets before which they end. The commit markers of hidden transactions become holes.
- * The list also tells when the records arrived, in entries with negative numbers, which older mirrors ignore.
+ * Entries with negative numbers, which older mirrors ignore, tell when the records arrived and where the log has gaps.
  */
 export function adaptForMirror(one: PartitionFetch): void {
-  if (one.shard === undefined || one.filtered !== undefined || one.chunks.length === 0) return;
+  if (one.shard === undefined || one.filtered !== undefined) return;
+  for (const { base, end } of gapsIfOpen(one.shard)?.slice(-MAX_GAPS) ?? [])
+    one.aborted = [...one.aborted, { producerId: -1 - end, first: GAP_ENTRY + base, last: GAP_ENTRY + base }];
+  if (one.chunks.length === 0) return;
   const found = unmarkedAborts(one.shard, one.asked.fetchOffset, one.from);
   if (found === undefined) {
     one.failed ??= failure('NOT_LEADER_OR_FOLLOWER', 'the partition was closed during the fetch');
@@ -41,4 +48,11 @@ export function arrivalsIn(aborts: readonly { readonly producerId: number; reado
   return aborts
     .flatMap(({ producerId, offset }) => (offset < 0 ? { end: -offset, at: -1 - producerId } : []))
     .sort((a, b) => a.end - b.end);
+}
+
+/** Reads the gaps from the same list. Other products report none. */
+export function gapsIn(aborts: Parameters<typeof arrivalsIn>[0]): NonNullable<ShardOffsets['gaps']> {
+  return aborts.flatMap(({ producerId, offset }) =>
+    offset >= GAP_ENTRY && producerId < 0 ? { base: offset - GAP_ENTRY, end: -1 - producerId } : [],
+  );
 }

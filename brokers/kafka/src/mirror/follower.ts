@@ -1,6 +1,6 @@
 import { readHeader, type Shard, sleep } from '@robustmq/core';
 import { Backoff, Condition, type MirrorPosition } from '@robustmq/core/internal';
-import { arrivalsIn } from '../fetch/for-mirror.ts';
+import { arrivalsIn, gapsIn } from '../fetch/for-mirror.ts';
 import type { MirrorContext } from './context.ts';
 import { CopyWindow } from './copy-window.ts';
 import { compareLastBatch, lacksEpochs, maySkipTo, outOfRange, truncated } from './divergence.ts';
@@ -133,7 +133,7 @@ export class Follower {
       // from now on, records that the source deletes before they are copied are a gap
       if (!hasStarted && answer.end === end) await mirrors.skipTo(shard, end);
       hasStarted = true;
-      this.#lag.sawSourceEnd(answer.highWatermark);
+      this.#lag.sawSourceEnd(answer.highWatermark, gapsIn(answer.aborts));
       await holes.beforeStoring(end, answer);
       const toStore = this.#prepare(end, answer, ends);
       window.add(answer.bytes, this.#store(end, answer, toStore));

@@ -1,4 +1,4 @@
-import type { Clock } from '@robustmq/core';
+import { type Clock, lagFrom, type ShardOffsets } from '@robustmq/core';
 import type { MirroredShardStatus } from './status.ts';
 
 const MAX_SAMPLES = 64;
@@ -6,6 +6,8 @@ const MAX_SAMPLES = 64;
 const SILENT_AFTER_MS = 2000;
 /** Enough to see a producer's pauses. Writes that are closer together count as one. */
 const RECENT_WRITES = { count: 4, minPauseMs: 1000 };
+
+type Gaps = NonNullable<ShardOffsets['gaps']>;
 
 /** How far one shard is behind. It goes by this node's clock, because producers may give records any timestamp. */
 export class Lag {
@@ -15,6 +17,7 @@ export class Lag {
   #answeredAt: number;
   #end: number | undefined;
   #sourceEnd: number | undefined;
+  #gaps: Gaps = [];
   /** The records below this offset arrived while the source was not watched, so only their timestamps date them. */
   #backlogEnd = 0;
   #timestamp = -1;
@@ -34,7 +37,7 @@ export class Lag {
     return this.#writtenAt.map((at) => Math.round(this.#clock.monotonic() - at));
   }
 
-  sawSourceEnd(end: number): void {
+  sawSourceEnd(end: number, gaps: Gaps = []): void {
     const now = this.#clock.monotonic();
     const at = now - this.#answeredAt > SILENT_AFTER_MS ? this.#answeredAt : now;
     if (this.#sourceEnd === undefined) this.#backlogEnd = end;
@@ -45,6 +48,7 @@ export class Lag {
       this.#writtenAt = [now, ...this.#writtenAt].slice(0, RECENT_WRITES.count);
     this.#answeredAt = now;
     this.#sourceEnd = end;
+    this.#gaps = gaps;
     if (end > (this.#samples.at(-1)?.end ?? this.#end ?? 0)) this.#samples.push({ end, at });
     if (this.#samples.length >= MAX_SAMPLES) this.#mergeClosest();
   }
@@ -60,7 +64,8 @@ export class Lag {
     const since = this.#samples[0]?.at ?? (now - this.#answeredAt > SILENT_AFTER_MS ? this.#answeredAt : now);
     const isInBacklog = (end ?? 0) < this.#backlogEnd;
     const lagMs = Math.max(now - since, isInBacklog ? this.#clock.wall() - this.#timestamp : 0);
-    const lagRecords = end === undefined || sourceEnd === undefined ? undefined : Math.max(0, sourceEnd - end);
+    const lagRecords =
+      end === undefined || sourceEnd === undefined ? undefined : offsetsBetween(end, sourceEnd, this.#gaps);
     // the source may have been ahead long before this node began to watch it
     const isKnown = sourceEnd !== undefined && (!isInBacklog || this.#timestamp > 0);
     return { end, sourceEnd, lagRecords, lagSeconds: isKnown ? Math.round(lagMs) / 1000 : undefined };
@@ -73,4 +78,8 @@ export class Lag {
     const [first, second] = this.#samples.slice(index);
     if (first && second) this.#samples.splice(index, 2, { end: second.end, at: first.at });
   }
+}
+
+export function offsetsBetween(from: number, to: number, gaps: Gaps): number {
+  return lagFrom(from, { logStart: 0, committed: to, lastStable: to, epoch: -1, gaps });
 }

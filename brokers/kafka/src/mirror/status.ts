@@ -44,7 +44,7 @@ export interface MirroredTopicStatus extends MirrorLag {
 
 /** A topic has the sum of its shards' records and the maximum of their seconds. Absent: unknown. */
 export interface MirrorLag {
-  /** Offsets up to the source's last known high watermark. */
+  /** Offsets up to the source's last known high watermark, excluding the gaps that a source of ours reports. */
   readonly lagRecords?: number | undefined;
   /** For how long the source may have had records that are not here. It grows while the source does not answer. */
   readonly lagSeconds?: number | undefined;

@@ -13,6 +13,10 @@ export function offsetsIfOpen(shard: Shard): ShardOffsets | undefined {
   return shard instanceof LogShard && shard.log.isOpen ? offsetsOf(shard.log) : undefined;
 }
 
+export function gapsIfOpen(shard: Shard): ShardOffsets['gaps'] {
+  return shard instanceof LogShard && shard.log.isOpen ? shard.log.gaps : undefined;
+}
+
 export function logStartIfOpen(shard: Shard): number | undefined {
   return shard instanceof LogShard && shard.log.isOpen ? shard.log.logStart : undefined;
 }

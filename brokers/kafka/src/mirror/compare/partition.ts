@@ -9,11 +9,13 @@ import {
   type ShardOffsets,
   type Topic,
 } from '@robustmq/core';
+import { gapsIn } from '../../fetch/for-mirror.ts';
 import { inTime, type MirrorContext } from '../context.ts';
 import { reasonOf } from '../errors.ts';
 import { splitBatches } from '../fetched-batches.ts';
 import type { Check, Finding } from '../findings.ts';
 import { hiddenBatches } from '../hidden-batches.ts';
+import { offsetsBetween } from '../lag.ts';
 import { offsetAtSource, READ_BYTES, readSource } from '../read-source.ts';
 import type { Source } from '../source.ts';
 import type { Route } from '../source-view.ts';
@@ -58,7 +60,11 @@ export class Partition {
     const from = Math.min(Math.max(logStart, start), to);
     const range = { from, stable: Math.min(lastStable, stable, to), to };
     const compared = await compareLogs(this.#logs, range, new Pace(this.#context.clock));
-    return { shard: this.index, from, to, lagRecords: end - to, ...compared };
+    // only a fetch tells of the gaps, and the lag is an upper bound without them
+    const reader = { client: this.#source.client, signal: this.#context.signal };
+    const ahead = to < end ? await readSource(reader, this.route, to).catch(() => undefined) : undefined;
+    const gaps = gapsIn(ahead?.aborted?.map((one) => ({ ...one, offset: one.firstOffset })) ?? []);
+    return { shard: this.index, from, to, lagRecords: offsetsBetween(to, end, gaps), ...compared };
   }
 
   /** Offsets alone do not tell whether a range has records, because of markers and compaction. */
