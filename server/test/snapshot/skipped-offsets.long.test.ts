@@ -1,12 +1,12 @@
 /** A restore skips offsets, and nothing may take them for records. */
-import { systemClock } from '@robustmq/core';
+import { encodeBatch, systemClock } from '@robustmq/core';
 import amqp from 'amqplib';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connectKafka } from '../../../test/access/kafka-client.ts';
 import { messagesOf, RemotingWire } from '../../../test/support/remoting-wire.ts';
 import { channelOn, http, PASSWORD } from '../amqp/clients.ts';
 import { command, portOf, urlOf } from '../node-fixture.ts';
-import { append, recordsOf, Site } from './site.ts';
+import { append, recordsOf, Site, shardOf } from './site.ts';
 
 const SETS = ['snapshots.dir=./snapshots', 'brokers.amqp.port=0'];
 const QUERY_MESSAGE = 12;
@@ -99,4 +99,15 @@ test('a queue on a topic that never had a record still needs no alter-configs', 
   const app = await channelOn(node, { user: 'app' });
   await app.assertQueue('idle');
   await expect(app.assertQueue('jobs')).rejects.toThrow('needs alter-configs');
+});
+
+test("an AMQP queue's publish rate leaves out the skipped offsets", async () => {
+  const node = await restored(async (old) => {
+    await withChannel(old, (channel) => channel.assertQueue('jobs'));
+    // stays within the rate's window, however long the restore takes
+    const record = { timestamp: Date.now() + 600_000, key: null, value: Buffer.from('recent') };
+    await shardOf(old, 'jobs').append([encodeBatch([record])]);
+  });
+  const { json } = await http(node, 'GET queues/%2F/jobs');
+  expect(json.message_stats.publish_details.rate).toBe(3 / 5);
 });

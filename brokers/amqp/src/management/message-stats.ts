@@ -1,5 +1,5 @@
 /** A queue's totals and lengths under RabbitMQ's names, and their rates. */
-import type { BrokerContext, QueueTotals, Shard } from '@robustmq/core';
+import { type BrokerContext, lagFrom, type QueueTotals, type Shard } from '@robustmq/core';
 import type { KnownQueue } from '../topology/catalog.ts';
 import type { Json } from './json.ts';
 
@@ -139,5 +139,5 @@ function count({ totals }: Sample, name: keyof Stats): number {
 
 async function recordsSince(shard: Shard, timestamp: number): Promise<number> {
   const first = await shard.offsetForTimestamp(timestamp);
-  return first === undefined ? 0 : (await shard.offsets()).committed - first.offset;
+  return first === undefined ? 0 : lagFrom(first.offset, await shard.offsets());
 }
