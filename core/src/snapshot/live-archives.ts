@@ -8,6 +8,7 @@ import { archivedBatches } from '../archive/read-segments.ts';
 import type { RestoreOptions } from '../archive/restore.ts';
 import type { AbortedIndex } from '../batch/transactions/aborted.ts';
 import { isStorageError } from '../runtime/errors.ts';
+import { isCompacted } from './live-topics.ts';
 import { type Listed, type Part, type Unrestored, withKeptSegments } from './restore-plan.ts';
 import { type Batch, batchesIn } from './save-shard.ts';
 
@@ -69,6 +70,9 @@ export class LiveArchives {
         const next = shard?.segments.find(({ base, end }) => base <= at && end >= part.end);
         if (at < part.end && (next === undefined || (isReread && isDeepStrictEqual(next.place, source.place))))
           throw error;
+        const now = listing.topics.find((one) => one.topic.id === topic.id)?.topic;
+        if (at < part.end && next?.id !== source.id && now && isCompacted(now))
+          this.report(topic, part, { base: at, end: part.end, cause: 'compacted' });
         source = next;
       }
   }

@@ -11,10 +11,11 @@ import {
 import { withReplacedQueue, withStartAtCut } from '../archive/later-consumers.ts';
 import type { ArchivedSegment, KeptSegment } from '../archive/manifest.ts';
 import { type MissingRange, missingRanges } from '../archive/missing-ranges.ts';
-import { checkSegment } from '../archive/read-segments.ts';
+import { archivedBatches, checkSegment } from '../archive/read-segments.ts';
 import { findLostSegments, putManifestRow } from '../archive/restore.ts';
 import { toSealedRow } from '../archive/restored-chain.ts';
 import type { OrphanObject } from '../archive/verify.ts';
+import { forEachBatch } from '../batch/check.ts';
 import { NEW_HEAD, type SegmentRow } from '../chain/chain.ts';
 import type { SegmentReader } from '../engine.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
@@ -191,8 +192,11 @@ export class RestoreArchives implements PartSources {
         for (const { base, end, isDamaged } of parts) if (isDamaged) found.push({ ...at, base, end, cause: 'damaged' });
         const kept = new Set(this.#kept.get(`${topic.id}/${shard}`)?.map(({ segment }) => segment.id));
         const fromArchive = parts.filter(({ source, end }) => source && end <= bounds.end && !kept.has(source.id));
-        if (fromArchive[0] && isCompacted(this.#topics.get(topic.id) ?? topic))
-          found.push({ ...at, base: fromArchive[0].base, end: fromArchive.at(-1)?.end ?? 0, cause: 'compacted' });
+        for (const part of isCompacted(this.#topics.get(topic.id) ?? topic) ? fromArchive : [])
+          if (await this.#mayLackRecords(part).catch(() => true)) {
+            found.push({ ...at, base: part.base, end: fromArchive.at(-1)?.end ?? 0, cause: 'compacted' });
+            break;
+          }
         const compacted = parts.findLast(({ isAfterCut, source }) => isAfterCut && source?.compacted);
         // the snapshot may have a key whose tombstone has expired since
         if (compacted && bounds.end > 0 && laterMs >= topic.settings.deleteRetentionMs)
@@ -253,6 +257,17 @@ export class RestoreArchives implements PartSources {
         if (!isLost(error)) throw error;
         this.#lost.add(chunk.sha256);
       });
+  }
+
+  /** Counts the records of a part that will be copied, because compaction does not flag every segment it rewrites. */
+  async #mayLackRecords({ source, isAdopted }: Part): Promise<boolean> {
+    if (source === undefined || isAdopted) return true;
+    let missing = source.end - source.base;
+    for await (const chunk of archivedBatches(this.tierOf(source).reader, [source], source.base))
+      forEachBatch(chunk, ({ recordCount }) => {
+        missing -= recordCount;
+      });
+    return missing > 0;
   }
 
   /** The brokers' state must stay as of the cut, and a mirror fetches its records again. */

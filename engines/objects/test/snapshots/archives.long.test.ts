@@ -2,6 +2,7 @@ import { encodeBatch, StorageError } from '@robustmq/core';
 import { expect, test } from 'vitest';
 import { linkParticipants } from '../../../../core/src/archive/links.ts';
 import { getTopicHold, holdAnnotations } from '../../../../core/src/settings/hold.ts';
+import { readAll } from '../../../../core/test/storage/harness.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { Backup } from './backup.ts';
 import { ARCHIVED, keysOf, ON_BUCKET, open } from './world.ts';
@@ -165,10 +166,59 @@ test('a retention that was raised after the cut stays', async () => {
   expect(await keysOf(restored, 'orders')).toEqual(['first', 'second']);
 });
 
-test.each(['compacted', 'lost'])('ranges that may have been %s since are not called deleted', async (cause) => {
-  const { backup, clock, storage, alter } = await archivedWorld(ARCHIVED);
-  await (cause === 'lost' ? clock.run(storage().deleteTopic('orders')) : alter({ cleanup: 'compact' }));
-  expect((await backup.restored({ takesOver: false })).unrestored).toMatchObject([{ base: 0, end: 2, cause }]);
+test('ranges that may have been lost since are not called deleted', async () => {
+  const { backup, clock, storage } = await archivedWorld(ARCHIVED);
+  await clock.run(storage().deleteTopic('orders'));
+  expect((await backup.restored({ takesOver: false })).unrestored).toMatchObject([{ base: 0, end: 2, cause: 'lost' }]);
+});
+
+/** The second record replaces the first once the topic is compacted, and nothing is kept for the snapshot. */
+async function withReplacedKey(overrides) {
+  const world = await open({ orders: { ...overrides, segment: { bytes: 1024 } } }, ERASING);
+  for (const key of ['a', 'a', 'b', 'c']) await world.write('orders', key, 2000);
+  await world.pass(3 * MINUTE + 2000);
+  const drill = { until: world.clock.wall(), takesOver: false };
+  const alter = () => world.clock.run(world.storage().alterTopic('orders', { cleanup: 'compact', minDirtyRatio: 0 }));
+  const compact = async () => {
+    for (let hour = 0; hour < 30; hour++) await world.skip(HOUR);
+  };
+  return { ...world, drill, alter, compact };
+}
+
+const COMPACTED = { records: 3, unrestored: [{ base: 0, cause: 'compacted' }] };
+
+async function outcomeOf(restoring) {
+  const { cluster, unrestored } = await restoring;
+  return { records: (await cluster.clock.run(readAll(cluster.shard('orders', 0).shard))).length, unrestored };
+}
+
+test.each([
+  ['bucket', ON_BUCKET],
+  ['archived', ARCHIVED],
+])('a drill reports a topic (%s) that is now compacted only once it lacks records', async (_, overrides) => {
+  const world = await withReplacedKey(overrides);
+  await world.alter();
+  expect(await outcomeOf(world.backup.restored(world.drill))).toEqual({ records: 4, unrestored: [] });
+  await world.compact();
+  expect(await outcomeOf(world.backup.restored(world.drill))).toMatchObject(COMPACTED);
+});
+
+test('a drill reports what production compacts between its check and its copy', async () => {
+  const world = await withReplacedKey(ARCHIVED);
+  const attempt = async (restore, drill) => {
+    const { objects } = drill.stores.get('lake').bucket;
+    await world.alter();
+    await world.compact();
+    drill.openEngines = async (...given) => {
+      delete drill.openEngines;
+      const result = await drill.openEngines(...given);
+      objects.clear();
+      for (const [key, object] of world.cluster.stores.get('lake').bucket.objects) objects.set(key, object);
+      return result;
+    };
+    await restore();
+  };
+  expect(await outcomeOf(world.backup.restored({ ...world.drill, attempt }))).toMatchObject(COMPACTED);
 });
 
 test.each(['commit', 'abort', 'open'])(
