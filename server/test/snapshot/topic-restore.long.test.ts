@@ -224,6 +224,13 @@ test("an AMQP queue's messages come back once it is declared again", async () =>
   expect(`${(await channel.get('jobs')).content}`).toBe('a');
 });
 
+test('a longer retention deletes nothing, even if the records are about to expire', async () => {
+  const node = await (await Site.open([])).start();
+  await run(node, 'topic create orders --retention 40s');
+  await append(node, 'orders', ['a']);
+  expect(await run(node, 'topic alter orders --retention 50s --dry-run')).toContain('No stored record goes now.');
+});
+
 test('a restore needs an admin, and is audited', async () => {
   const site = await Site.open([...SETS, 'access.adminPassword=a-secret-word', 'access.anonymous=refused']);
   const node = await site.start('old', [`access.auditFile=${join(site.cwd, 'audit.log')}`]);

@@ -1,17 +1,16 @@
 /** Thinning spares the last snapshot before a possible mistake, because only it has all the lost records. */
-import { isDeepStrictEqual } from 'node:util';
+import { deletesMore } from '../../settings/deletes-more.ts';
 import { isInternal } from '../../settings/internal.ts';
 import type { SavedTopic, SnapshotManifest } from '../format.ts';
 
 const MAX_SPARED = 100;
 
-/** Whether a topic with records was deleted, or has got other settings for how long they stay. */
+/** Whether a topic with records was deleted, or has got settings that delete more. */
 export function hasLostTopic(before: readonly SavedTopic[], after: readonly SavedTopic[]): boolean {
-  const lifetimeOf = ({ settings }: SavedTopic) => [settings.retention, settings.cleanup, settings.messageTtlMs];
-  const lifetimes = new Map(after.map((topic) => [topic.id, lifetimeOf(topic)]));
+  const now = new Map(after.map(({ id, settings }) => [id, settings]));
   return before
     .filter(({ name, shards }) => !isInternal(name) && shards.some(({ logStart, end }) => end > logStart))
-    .some((topic) => !isDeepStrictEqual(lifetimeOf(topic), lifetimes.get(topic.id)));
+    .some(({ id, settings }) => !now.has(id) || deletesMore(settings, now.get(id) ?? settings));
 }
 
 /** The times of the snapshots that the one after `previous` spares. */

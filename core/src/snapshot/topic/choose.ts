@@ -1,6 +1,7 @@
 /** Chooses the snapshot from which a topic is restored, and names the others that its user may have meant. */
-import type { Topic, TopicSettings } from '../../adapter.ts';
+import type { Topic } from '../../adapter.ts';
 import { RobustError } from '../../runtime/errors.ts';
+import { deletesMore } from '../../settings/deletes-more.ts';
 import { ORIGINAL_ANNOTATION } from '../../topics/restored-start.ts';
 import type { SavedTopic } from '../format.ts';
 import type { FoundTopic, SnapshotTopics } from './find.ts';
@@ -50,11 +51,5 @@ function lossBetween(older: SavedTopic, newer: Version, takenAt: number): string
   if (older.shards.every(({ logStart, end }) => end <= logStart)) return undefined;
   if (older.id !== newer.id) return newer.original === older.id ? undefined : 'before it was deleted and created again';
   if ((newer.trimmedSince ?? 0) > Math.max(older.trimmedSince ?? 0, takenAt - 1)) return 'before records were deleted';
-  const [before, after] = [limitsOf(older.settings), limitsOf(newer.settings)];
-  return after.some((limit, at) => limit < (before[at] ?? 0)) ? 'before its settings deleted more' : undefined;
-}
-
-function limitsOf({ retention, messageTtlMs = -1, cleanup }: TopicSettings): number[] {
-  const limits = [retention.ms, retention.bytes].map((limit) => (cleanup === 'compact' ? -1 : limit));
-  return [...limits, messageTtlMs, cleanup === 'delete' ? -1 : 0].map((limit) => (limit < 0 ? Infinity : limit));
+  return deletesMore(older.settings, newer.settings) && 'before its settings deleted more';
 }

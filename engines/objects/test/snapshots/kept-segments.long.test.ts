@@ -67,6 +67,18 @@ test.each([
   expect((await world.backup.snapshots()).at(-1).manifest.spared ?? []).toHaveLength(spared);
 });
 
+test.each([
+  [{ retention: { ms: 6 * DAY } }, 1],
+  [{ retention: { ms: 8 * DAY } }, 0],
+  [{ messageTtlMs: DAY }, 1],
+  [{ cleanup: 'compact' }, 1],
+])('a change to %j spares %i snapshots from thinning', async (change, spared) => {
+  const world = await backedUp({});
+  await world.clock.run(world.storage().alterTopic('orders', change));
+  await world.pass(3 * MINUTE);
+  expect((await world.backup.snapshots()).at(-1).manifest.spared ?? []).toHaveLength(spared);
+});
+
 test('a lowered retention keeps nothing that was written under it', async () => {
   const world = await backedUp(ON_BUCKET);
   await world.commit('retention');

@@ -1,6 +1,6 @@
 /** Says what a deletion or a change of settings would destroy, and whether a backup can bring it back. */
 import { lagFrom, Pace, type SegmentInfo, type ShardOffsets, type Topic, type TopicSettings } from '@robustmq/core';
-import { knownRetentions, ORIGINAL_ANNOTATION, readReferences, settlesWithin } from '@robustmq/core/internal';
+import { deletesMore, knownRetentions, ORIGINAL_ANNOTATION, readReferences, settlesWithin } from '@robustmq/core/internal';
 import { formatUnit } from '@robustmq/core/internal/cli';
 import type { AdminContext } from '../../admin/context.ts';
 import { roughSize } from '../../cli/progress.ts';
@@ -116,17 +116,13 @@ function lossIn(
   const segments = all.filter(
     ({ state, end = Infinity }) => (state === 'SEALED' || state === 'OPEN') && end > offsets.logStart,
   );
-  const { retention, cleanup, messageTtlMs = -1 } = after ?? before;
-  // compaction and expiry may take records from any segment
-  const isTtlShorter =
-    messageTtlMs >= 0 && messageTtlMs < ((before.messageTtlMs ?? -1) < 0 ? Infinity : (before.messageTtlMs ?? 0));
-  const takesAll = after === undefined || isTtlShorter || (cleanup !== 'delete' && before.cleanup === 'delete');
+  const [{ retention }, takes] = [after ?? before, after ? deletesMore(before, after) : 'any'];
   let [end, bytes, left] = [offsets.logStart, 0, segments.reduce((sum, one) => sum + one.bytes, 0)];
   for (const segment of segments.sort((a, b) => a.base - b.base)) {
     left -= segment.bytes;
     const isExpired = retention.ms >= 0 && (segment.appendedAt ?? now) + retention.ms < now + SOON_MS;
     const isExcess = retention.bytes >= 0 && left >= retention.bytes && segment.state === 'SEALED';
-    if (!takesAll && (cleanup === 'compact' || !(isExpired || isExcess))) break;
+    if (takes !== 'any' && !(takes && (isExpired || isExcess))) break;
     [end, bytes] = [segment.end ?? offsets.committed, bytes + segment.bytes];
   }
   return { offsets, end, bytes };
