@@ -107,3 +107,9 @@ export function readerHoldsOn({ annotations = {} }: Pick<Topic, 'annotations'>):
 export function readerHoldAnnotation(readerId: string): string {
   return READER_PREFIX + readerId;
 }
+
+/** Whether a queue reads the topic and releases each record that it has finished, which a stream does not. */
+export function isHeldByQueue(topic: Topic): boolean {
+  const hold = getTopicHold(topic);
+  return hold !== undefined && hold.retention === undefined;
+}

@@ -3,6 +3,7 @@
 import type { HeadRow, SegmentRow } from '../../chain/chain.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { StorageError } from '../../runtime/errors.ts';
+import { isHeldByQueue } from '../../settings/hold.ts';
 import type { LogView } from '../log-view.ts';
 import { isPinned, type Pin } from '../pins.ts';
 import { deleteSegment, sweepDeleting } from './deletion.ts';
@@ -31,13 +32,12 @@ export async function trimTo(log: LogView, before: number): Promise<number> {
   if (!log.origin.isCopy) await keepInLog(log, visible(log, before));
   const [last, earlier] = [Math.floor(log.environment.clock.wall()), log.store.head.trims];
   const trims = { last, since: earlier && last - earlier.last < ROUTINE_MS ? earlier.since : last };
+  const head = log.topic.internal || isHeldByQueue(log.topic) ? {} : { trims };
   const gone = log.rows.filter((row) => row.end <= before);
   for (let at = 0; at < gone.length || at === 0; at += MAX_ROWS) {
     const piece = gone.slice(at, at + MAX_ROWS);
     const start = at + MAX_ROWS >= gone.length ? before : (piece.at(-1)?.end ?? before);
-    await dropRows(log, piece, Math.max(log.logStart, start), log.environment.tuning.deleteGraceMs, undefined, {
-      trims,
-    });
+    await dropRows(log, piece, Math.max(log.logStart, start), log.environment.tuning.deleteGraceMs, undefined, head);
   }
   return log.logStart;
 }

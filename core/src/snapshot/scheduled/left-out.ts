@@ -2,7 +2,7 @@
 import type { Topic, TopicSettings } from '../../adapter.ts';
 import { manifestKey, manifestRowCodec } from '../../archive/manifest-row.ts';
 import { sleep } from '../../runtime/async/sleep.ts';
-import { getTopicHold } from '../../settings/hold.ts';
+import { isHeldByQueue } from '../../settings/hold.ts';
 import { instancesOf } from '../../settings/tiers.ts';
 import { isCompacted, type LiveCluster } from '../live-topics.ts';
 
@@ -13,9 +13,7 @@ const POLL_MS = 1000;
 
 /** The archives of these topics soon lose records that their consumers had not processed at the cut. */
 export function isAlwaysCopied(topic: Topic): boolean {
-  const hold = getTopicHold(topic);
-  const isQueue = hold !== undefined && hold.retention === undefined;
-  return isCompacted(topic) || topic.internal || isQueue || PURGED_BY_STREAMS.test(topic.name);
+  return isCompacted(topic) || topic.internal || isHeldByQueue(topic) || PURGED_BY_STREAMS.test(topic.name);
 }
 
 /** By id, with their retention: the topics of which a snapshot may leave records to a store. */

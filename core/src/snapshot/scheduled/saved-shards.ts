@@ -8,7 +8,7 @@ import { instancesOf } from '../../settings/tiers.ts';
 import type { ShardEnd } from '../../storage/snapshot-pause.ts';
 import { type Cut, isDisturbed, shardKey, snapshotDisturbedError } from '../cut.ts';
 import { fileOf, type SnapshotFolder } from '../folder.ts';
-import type { BlobRef, SavedSegment, SavedShard, SnapshotManifest } from '../format.ts';
+import type { BlobRef, SavedSegment, SavedShard, SavedTopic } from '../format.ts';
 import { forEachConcurrently } from '../jobs.ts';
 import { indexesOf, isCompacted, type LiveCluster } from '../live-topics.ts';
 import { type Extent, saveShard } from '../save-shard.ts';
@@ -59,11 +59,15 @@ interface Job {
 export type ShardCopies = Map<string, ShardCopy>;
 
 /** @throws SNAPSHOT_DAMAGED */
-export async function loadCopies(folder: SnapshotFolder, manifest: SnapshotManifest): Promise<ShardCopies> {
+export async function loadCopies(
+  folder: SnapshotFolder,
+  topics: readonly SavedTopic[],
+  at: number,
+): Promise<ShardCopies> {
   const copies: ShardCopies = new Map();
-  for await (const topic of folder.topics(manifest)) {
+  for (const topic of topics) {
     const segments = await folder.segments(topic);
-    for (const [index, { staleSince: savedAt = manifest.takenAt, ...bounds }] of topic.shards.entries())
+    for (const [index, { staleSince: savedAt = at, ...bounds }] of topic.shards.entries())
       copies.set(shardKey(topic.id, index), { bounds, savedAt, segments: segments.get(index) ?? [] });
   }
   return copies;

@@ -95,9 +95,9 @@ export class Series {
   /** @throws SNAPSHOT_UNKNOWN, SNAPSHOT_DAMAGED */
   async continueFrom(folder: SnapshotFolder, name: string): Promise<void> {
     const manifest = await folder.manifest(name);
-    this.#copies = await loadCopies(folder, manifest);
-    this.#saved = await collect(folder.topics(manifest));
-    this.previous = manifest;
+    const saved = await collect(folder.topics(manifest));
+    this.#copies = await loadCopies(folder, saved, manifest.takenAt);
+    [this.#saved, this.previous] = [saved, manifest];
   }
 
   /** Stores everything but the manifest. */

@@ -4,6 +4,7 @@ import { KeptSegments, servicesOf } from '@robustmq/core/internal';
 import { expect, test, vi } from 'vitest';
 import { keepInLog } from '../../../../core/src/shard/upkeep/keep.ts';
 import { applyRetention } from '../../../../core/src/shard/upkeep/retention.ts';
+import { Series } from '../../../../core/src/snapshot/scheduled/series.ts';
 import { errorResponse } from '../support/bucket.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { backedUp, KEYS, MISTAKES } from './mistakes.ts';
@@ -77,6 +78,22 @@ test.each([
   await world.clock.run(world.storage().alterTopic('orders', change));
   await world.pass(3 * MINUTE);
   expect((await world.backup.snapshots()).at(-1).manifest.spared ?? []).toHaveLength(spared);
+});
+
+test.each([
+  ['a topic', {}, true],
+  ["a queue's topic", { annotations: { 'robust.hold': JSON.stringify({ id: 'queue', name: 'a queue' }) } }, false],
+])('whether a trim of %s is recorded', async (_, overrides, isRecorded) => {
+  const world = await backedUp(overrides);
+  await world.commit('trim');
+  expect('trims' in world.cluster.shard('orders', 0).shard.log.store.head).toBe(isRecorded);
+});
+
+test("a restarted schedule reads its last snapshot's list of topics once", async () => {
+  const topics = vi.fn(async function* () {});
+  const folder = { manifest: async () => ({}), topics };
+  await new Series({}, () => folder).continueFrom(folder, 'last');
+  expect(topics).toHaveBeenCalledTimes(1);
 });
 
 test('a lowered retention keeps nothing that was written under it', async () => {
