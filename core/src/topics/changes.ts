@@ -159,9 +159,8 @@ export class TopicChanges {
       ],
     });
     if (result.ok) return this.#table.put(row, result.revision);
-    // clients retry a missing topic, so they find it once it is restored
     if (result.key === restoringKey(name))
-      throw new StorageError('TOPIC_UNKNOWN', `topic ${name} is being restored`, { hint: 'Wait for the restore' });
+      throw new StorageError('TOPIC_EXISTS', `topic ${name} is being restored`, { hint: 'Wait for the restore' });
     // the caller may want to use the topic, and the watch may not have delivered it yet
     await this.#load(name);
     throw new StorageError('TOPIC_EXISTS', `topic ${name} exists already`);
@@ -176,8 +175,9 @@ export class TopicChanges {
     if (known !== undefined) return known.topic;
     if (!this.#table.policy.autoCreate) throw unknownTopic(name, 'Create it first: robust-server topic create');
     return this.#orExisting(name, this.create(name, { overrides })).catch((error: unknown) => {
-      // clients retry a missing topic, so they find the mirror once it exists
-      throw isStorageError(error, 'TOPIC_MIRRORED') ? new StorageError('TOPIC_UNKNOWN', messageWithHint(error)) : error;
+      // clients retry a missing topic, so they find the mirror or the restored topic once it exists
+      const isReserved = isStorageError(error, 'TOPIC_MIRRORED', 'TOPIC_EXISTS');
+      throw isReserved ? new StorageError('TOPIC_UNKNOWN', messageWithHint(error)) : error;
     });
   }
 

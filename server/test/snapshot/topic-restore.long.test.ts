@@ -3,7 +3,10 @@ import { join } from 'node:path';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { Request, Status } from '../../../brokers/rocketmq/src/remoting/codes.ts';
+import { restoringKey } from '../../../core/src/topics/table.ts';
 import { connectKafka } from '../../../test/access/kafka-client.ts';
+import { RemotingWire } from '../../../test/support/remoting-wire.ts';
 import { connectionTo, withStore } from '../engine-stores.ts';
 import { command, portOf, urlOf } from '../node-fixture.ts';
 import { append, nextSnapshot, recordsOf, Site } from './site.ts';
@@ -222,6 +225,35 @@ test("an AMQP queue's messages come back once it is declared again", async () =>
   await run(node, 'topic restore jobs --as copy');
   for (const name of ['jobs', 'copy']) expect(await channel.assertQueue(name)).toMatchObject({ messageCount: 2 });
   expect(`${(await channel.get('jobs')).content}`).toBe('a');
+});
+
+test('a name that is being restored exists for those who create it, and is missing for those who use it', async () => {
+  const rocketmq = ['enabled=true', 'port=0', 'remoting.port=0'];
+  const site = await Site.open(['brokers.amqp.port=0', ...rocketmq.map((set) => `brokers.rocketmq.${set}`)]);
+  const node = await site.start();
+  await node.meta.commit({ id: 'a restore', puts: [{ key: restoringKey('orders'), value: new Uint8Array(0) }] });
+  expect((await command(['topic', 'create', 'orders'], { node })).error).toMatch(/TOPIC_EXISTS/);
+  const { status, body } = await api(node, 'POST /api/v1/topics', { name: 'orders' });
+  expect([status, JSON.stringify(body)]).toEqual([409, expect.stringContaining('is being restored')]);
+  const kafka = await connectKafka({ kafka: portOf(node, 'kafka') });
+  onTestFinished(() => kafka.close());
+  const topics = [{ name: 'orders', numPartitions: 1, replicationFactor: -1 }];
+  expect((await kafka.call('CreateTopics', { topics, timeoutMs: 5000 }, { tolerated: [36] })).topics).toMatchObject([
+    { errorCode: 36, errorMessage: expect.stringContaining('is being restored') },
+  ]);
+  await expect(node.storage.ensureTopic('orders')).rejects.toMatchObject({ code: 'TOPIC_UNKNOWN' });
+  const connection = await amqp.connect(`amqp://127.0.0.1:${portOf(node, 'amqp')}`);
+  onTestFinished(() => connection.close());
+  const channel = (await connection.createChannel()).on('error', () => {});
+  await expect(channel.assertQueue('orders')).rejects.toThrow(/405.*is being restored/);
+  const wire = new RemotingWire(portOf(node, 'rocketmq-remoting'));
+  onTestFinished(() => wire.close());
+  expect(
+    await wire.ask(Request.UPDATE_AND_CREATE_TOPIC, { topic: 'orders', readQueueNums: 1, writeQueueNums: 1 }),
+  ).toMatchObject({
+    code: Status.SERVICE_NOT_AVAILABLE,
+    remark: expect.stringContaining('is being restored'),
+  });
 });
 
 test('a longer retention deletes nothing, even if the records are about to expire', async () => {

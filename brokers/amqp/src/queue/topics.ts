@@ -180,6 +180,7 @@ async function makeTopic(shared: QueueServices, name: string, spec: QueueSpec): 
     defaultShards: 1,
   } as const;
   return await createTopicFor(shared, name, request).catch((error: unknown) => {
+    if (isStorageError(error, 'TOPIC_EXISTS')) throw new AmqpError('RESOURCE_LOCKED', messageWithHint(error));
     if (!isStorageError(error) || !(isShardLimitError(error) || error.code === 'TOPIC_MIRRORED')) throw error;
     throw new AmqpError('PRECONDITION_FAILED', messageWithHint(error));
   });

@@ -22,7 +22,7 @@ export const ERRORS: Explanations = {
     todo: "Upgrade that node, and connect the stream's consumers to other nodes until then.",
   },
   TOPIC_EXISTS: {
-    means: 'A topic with this name already exists.',
+    means: 'A topic with this name already exists, or is being restored.',
     todo: 'Choose another name, or alter the existing topic.',
   },
   TOPIC_INVALID: {
