@@ -26,7 +26,9 @@ function List(): View {
       {
         Topic: ({ name }) => name,
         'Last snapshot': ({ at }) => time(Date.parse(at)),
-        Restore: (one) => h(Restore, one),
+        Records: ({ records, goneRecords: gone }) =>
+          `${records > 0 ? 'up to ' : ''}${count(records)}${gone > 0 ? ` (${count(gone)} erased or expired)` : ''}`,
+        Restore: (one) => (one.records > 0 || one.goneRecords === 0 ? h(Restore, one) : 'No record is left'),
       },
       'No snapshot has a deleted topic.',
       ({ name, at }) => `${name} ${at}`,

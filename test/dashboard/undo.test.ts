@@ -40,10 +40,20 @@ test('a deletion says what goes, and the list of deleted topics brings it back',
   await expect.poll(async () => (await api('topics/orders')).status, POLL_OPTIONS).toBe(404);
   await open('topics');
   await page.getByText('Recently deleted topics').click();
-  await expectText(/orders/, card('Recently deleted topics'));
+  await expectText(/orders.*up to 2/s, card('Recently deleted topics'));
   await takeScreenshot('deleted-topics');
   await press('Restore');
   await expectText('Restored up to 2 records as orders');
   await takeScreenshot('restored-topic');
   expect((await api('topics/orders')).status).toBe(200);
+});
+
+test('a deleted topic whose records are all erased has no button', async () => {
+  const topics = [{ name: 'visits', at: new Date().toISOString(), isReplaced: false, records: 0, goneRecords: 3 }];
+  await page.route(/deleted-topics(\?|$)/, (route) => route.fulfill({ json: { topics } }));
+  await open('');
+  await open('topics');
+  await page.getByText('Recently deleted topics').click();
+  await expectText(/visits.*3 erased or expired/s, card('Recently deleted topics'));
+  expect(await card('Recently deleted topics').getByRole('button').count()).toBe(0);
 });

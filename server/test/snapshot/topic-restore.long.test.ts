@@ -227,6 +227,27 @@ test("an AMQP queue's messages come back once it is declared again", async () =>
   expect(`${(await channel.get('jobs')).content}`).toBe('a');
 });
 
+test('the list of deleted topics counts the records that a restore brings back after an erasure', () =>
+  withStore(async (store) => {
+    const { node } = await backedUp(inBucket(store), '--engine lake', async (node) => {
+      await run(node, 'topic create disk');
+      await append(node, 'disk', ['a', 'b']);
+      await node.storage.shard(node.storage.topic('orders'), 0).log.rollNow();
+      await new Promise((resolve) => setTimeout(resolve, 6000));
+    });
+    const listed = async (name) =>
+      (await api(node, 'GET /api/v1/deleted-topics')).body.topics.find((one) => one.name === name);
+    await run(node, 'topic delete orders');
+    expect(await listed('orders')).toMatchObject({ records: 3, goneRecords: 0 });
+    await expect.poll(() => run(node, 'status'), POLL).toContain('stores keep');
+    expect(await listed('orders')).toMatchObject({ records: 3, goneRecords: 0 });
+    for (const name of ['orders', 'disk']) await run(node, `topic delete ${name} --erase`);
+    expect(await listed('orders')).toMatchObject({ records: 0, goneRecords: 3 });
+    expect(await listed('disk')).toMatchObject({ records: 2, goneRecords: 0 });
+    for (const name of ['orders', 'disk']) await run(node, `topic restore ${name}`);
+    expect([await recordsOf(node, 'orders'), await recordsOf(node, 'disk')]).toEqual([[], ['0 a', '1 b']]);
+  }));
+
 test('a name that is being restored exists for those who create it, and is missing for those who use it', async () => {
   const rocketmq = ['enabled=true', 'port=0', 'remoting.port=0'];
   const site = await Site.open(['brokers.amqp.port=0', ...rocketmq.map((set) => `brokers.rocketmq.${set}`)]);

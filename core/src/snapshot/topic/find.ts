@@ -1,8 +1,12 @@
 /** Looks for topics in the snapshots of a running cluster, and of those that it has replaced. */
+import { knownRetentions } from '../../chain/backed-up.ts';
+import { readReferences } from '../../chain/references.ts';
 import type { BlobStore } from '../../engine.ts';
 import type { Meta } from '../../meta/port.ts';
+import { rowsOf } from '../../meta/rows-of.ts';
 import { collect } from '../../runtime/async/collect.ts';
 import { RobustError } from '../../runtime/errors.ts';
+import { deletingKey } from '../../topics/table.ts';
 import { isUnreadable } from '../catalog.ts';
 import { SnapshotFolder } from '../folder.ts';
 import { type SavedTopic, SCHEDULED_NAME, type SnapshotManifest, timeOfName } from '../format.ts';
@@ -17,6 +21,8 @@ export interface SnapshotTopics {
 export interface FoundTopic extends SnapshotTopics {
   readonly saved: SavedTopic;
 }
+
+export type SavedCounts = Readonly<Record<'records' | 'goneRecords', number>>;
 
 /** More than `keep` leaves at any interval. A store that refuses deletions has more. */
 const MAX_SEARCHED = 5000;
@@ -40,6 +46,27 @@ export async function* newestFirst(
     const topics = manifest && (await collect(folder.topics(manifest)).catch(skip));
     if (manifest && topics) yield { folder, manifest, topics };
   }
+}
+
+/** The ids of the topics of which stores keep deleted records, or will once their deletion has got that far. */
+export async function keptTopics(meta: Meta, now: number): Promise<Set<string>> {
+  const ids = new Set<string>();
+  for await (const { key } of rowsOf(meta, deletingKey(''))) {
+    const id = key.slice(deletingKey('').length);
+    if ((await knownRetentions(meta, id, now)).length > 0) ids.add(id);
+  }
+  for (const { reference: one } of await readReferences(meta)) if (one.kept && !one.isReleased) ids.add(one.topicId);
+  return ids;
+}
+
+/** Counts the offsets that a restore may bring back, and those that were left to a store which keeps none of them. */
+export async function countSaved(folder: SnapshotFolder, saved: SavedTopic, isKept: boolean): Promise<SavedCounts> {
+  const counts = { records: 0, goneRecords: 0 };
+  for (const [shard, segments] of (await folder.segments(saved).catch(skip)) ?? [])
+    for (const { base, end, archived } of segments.filter(({ lost }) => !lost))
+      counts[archived && !isKept ? 'goneRecords' : 'records'] +=
+        end - Math.max(base, saved.shards[shard]?.logStart ?? 0);
+  return counts;
 }
 
 /** For a snapshot that is damaged, or was pruned meanwhile. */

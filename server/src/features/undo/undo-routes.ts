@@ -2,7 +2,7 @@ import { TEMPORARY_ANNOTATION, withSharing } from '@robustmq/broker-common/inter
 import { hasRole, RobustError, type TopicOverrides } from '@robustmq/core';
 import { topicOverrides } from '@robustmq/core/config';
 import { isInternal, KeptSegments, ORIGINAL_ANNOTATION, servicesOf } from '@robustmq/core/internal';
-import type { TopicRestore, TopicRestores } from '@robustmq/core/internal/snapshot';
+import type { SavedCounts, TopicRestore, TopicRestores } from '@robustmq/core/internal/snapshot';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
@@ -32,7 +32,7 @@ const EFFECTS = objectSchema([], {
 });
 const MAX_DELETED = 100;
 
-export interface DeletedTopicJson {
+export interface DeletedTopicJson extends SavedCounts {
   readonly name: string;
   /** The time of the newest snapshot that has it. */
   readonly at: string;
@@ -144,29 +144,26 @@ function previewRoutes(app: FastifyInstance, context: AdminContext): void {
     async (request, reply): Promise<{ topics: DeletedTopicJson[] }> => {
       allow(request, 'alter');
       const [storage, snapshots] = [context.storage(), context.services.get(NodeSnapshots)];
-      const { newestFirst } = await import('@robustmq/core/internal/snapshot');
+      const { countSaved, keptTopics, newestFirst } = await import('@robustmq/core/internal/snapshot');
       const found = new Map<string, DeletedTopicJson>();
       const present = new Set(
         [...storage.topics()].flatMap(({ id, annotations }) => [id, annotations?.[ORIGINAL_ANNOTATION]]),
       );
+      const kept = await keptTopics(storage.environment.meta, context.clock.wall());
+      const source = { ...storage.environment, cluster: snapshots.cluster };
       await snapshots.withStore(clientGoneSignal(reply, context.clock), async (store) => {
-        for await (const { manifest, topics } of newestFirst(store, {
-          ...storage.environment,
-          cluster: snapshots.cluster,
-        })) {
-          const at = new Date(manifest.takenAt).toISOString();
-          for (const { id, name, overrides } of topics)
-            if (
-              !found.has(id) &&
-              !present.has(id) &&
-              !overrides.annotations?.[TEMPORARY_ANNOTATION] &&
-              !isInternal(name)
-            )
-              found.set(id, { name, at, isReplaced: storage.topic(name) !== undefined });
-          if (found.size >= MAX_DELETED) break;
-        }
+        for await (const { folder, manifest, topics } of newestFirst(store, source))
+          for (const saved of topics) {
+            const { id, name, overrides } = saved;
+            if (found.has(id) || present.has(id) || overrides.annotations?.[TEMPORARY_ANNOTATION] || isInternal(name))
+              continue;
+            const counts = await countSaved(folder, saved, kept.has(id));
+            const at = new Date(manifest.takenAt).toISOString();
+            found.set(id, { name, at, isReplaced: storage.topic(name) !== undefined, ...counts });
+            if (found.size >= MAX_DELETED) return;
+          }
       });
-      return { topics: [...found.values()].slice(0, MAX_DELETED) };
+      return { topics: [...found.values()] };
     },
   );
 }
