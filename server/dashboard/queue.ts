@@ -2,7 +2,8 @@ import type { QueueKey } from '@robustmq/core';
 import { h } from 'preact';
 import { useState } from 'preact/hooks';
 import type { BacklogJson, PeekJson } from '../src/features/queues/backlog-routes.ts';
-import { call, url, useJson } from './api.ts';
+import type { EffectsJson } from '../src/features/undo/effects.ts';
+import { call, url, useJson, useOnce } from './api.ts';
 import { Confirm } from './confirm.ts';
 import { Form } from './form.ts';
 import { count, duration, size, time } from './format.ts';
@@ -40,7 +41,7 @@ export function Queue({ queue: key }: { readonly queue: QueueKey }): View {
       }),
       queue.actions.includes('purge') &&
         row(
-          h(Confirm, { action: 'Purge', name: key.name, run: purge }, purgeWarning(queue)),
+          h(Confirm, { action: 'Purge', name: key.name, run: purge }, h(PurgeWarning, { queue: key })),
           h('p', { class: 'good', role: 'status' }, purges.length > 0 && `Messages purged: ${count(purges.at(-1))}.`),
         ),
     ),
@@ -59,12 +60,11 @@ function about(queue: BacklogJson): View {
   return [`${kindText(queue)} · served by node ${queue.node}`, topics];
 }
 
-function purgeWarning({ kind, ready }: BacklogJson): string {
-  const effect =
-    kind === 'amqp'
-      ? `All ready messages (${count(ready)}) are removed, and are not dead-lettered. Only an earlier snapshot has them then.`
-      : `The group skips all ready messages (${count(ready)}). They stay in their topics for other readers.`;
-  return `${effect} Messages that consumers hold are kept.`;
+function PurgeWarning({ queue }: { readonly queue: QueueKey }): View {
+  const body = { ...queue, validateOnly: true };
+  const { data, error } = useOnce<{ effects: EffectsJson }>('POST', url(['backlogs', 'purge']), body);
+  const effects = data?.effects.lines.join(' ') ?? (error ? 'Could not tell how many messages go.' : 'Counting…');
+  return `All ready messages leave the queue without dead letters. Those that consumers hold stay. ${effects}`;
 }
 
 function traffic({ totals, rates }: BacklogJson): View {

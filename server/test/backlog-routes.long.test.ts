@@ -63,7 +63,10 @@ test.each([
   expect(await peek('amqp', name, 3)).toEqual(['m2 1', 'm4 0', 'm5 0']);
   await channel.get(name, { noAck: true });
   expect((await channel.get(name, { noAck: true })).fields.redelivered).toBe(false);
-  expect(await purge('amqp', name)).toEqual({ purged: 3 });
+  expect(await purge('amqp', name)).toEqual({
+    purged: 3,
+    effects: expect.objectContaining({ records: 3, backup: 'no' }),
+  });
   await expectQueue('amqp', name, { ready: 0, unacknowledged: 1, totals: { delivered: 6, redelivered: 1 } });
 });
 
@@ -130,7 +133,15 @@ test('a share group reports its figures and rates, and a purge keeps what consum
   });
   expect(await peek('share', 'workers', 2)).toEqual(['m1 1', 'm3 0']);
   expect(await metric('ready_messages')).toMatchObject({ workers: 8 });
-  expect(await purge('share', 'workers')).toEqual({ purged: 8 });
+  expect(await purge('share', 'workers')).toEqual({
+    purged: 8,
+    effects: {
+      records: 0,
+      bytes: 0,
+      changes: [],
+      lines: [expect.stringMatching(/skips 8 messages.*stay in their topics/)],
+    },
+  });
   expect(await settle(held, 'accept')).toEqual({ notHeld: [] });
   await write('jobs', 1);
   expect(await receive('workers', 'jobs', 9)).toMatchObject([{ offset: 10 }]);

@@ -52,7 +52,7 @@ test('backlogs and purges outlast a restart and kill -9, with no traffic afterwa
       await server.stop();
       await start();
       await expectBacklogs([server.ports]);
-      expect(await at(server.ports).purge('share', 'workers')).toEqual({ purged: 18 });
+      expect(await at(server.ports).purge('share', 'workers')).toEqual({ purged: 18, effects: expect.any(Object) });
       await server.kill();
       await start();
       await expectBacklogs([server.ports], { ...READY, workers: 0 });
@@ -83,7 +83,7 @@ test(
           const { node: serving } = await at(nodes.portsOf(rest[0])).queue(kind, name);
           const other = at(nodes.portsOf(rest.find((id) => id !== serving)));
           expect(await other.peek(kind, name, 1)).toEqual([first]);
-          expect(await other.purge(kind, name)).toEqual({ purged: READY[name] });
+          expect(await other.purge(kind, name)).toEqual({ purged: READY[name], effects: expect.any(Object) });
         }
         await expectBacklogs(portsOf(rest), { ...READY, stored: 0, workers: 0 });
 

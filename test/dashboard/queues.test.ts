@@ -69,6 +69,7 @@ test('a peek shows messages as text, and a purge needs the name and is audited',
   await expectText(`note: ${MARKUP}`, card('Next messages'));
   await confirm('Purge', MARKUP, 'another');
   await expectText('does not match');
+  await expectText(/removes 1 message \(about \d+B\).*No backup can bring them back/s, page.getByRole('dialog'));
   expect(await queue('amqp', MARKUP)).toMatchObject({ ready: 1, totals: { delivered: 0 } });
   await field('Type the name to confirm').fill(MARKUP);
   await page.keyboard.press('Enter');

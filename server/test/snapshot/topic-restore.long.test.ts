@@ -218,13 +218,42 @@ test("an AMQP queue's messages come back once it is declared again", async () =>
   await channel.waitForConfirms();
   await nextSnapshot(node);
   const queue = { kind: 'amqp', name: 'jobs', vhost: '/', validateOnly: true };
-  expect((await api(node, 'POST /api/v1/backlogs/purge', queue)).body).toEqual({ purged: 2 });
+  expect((await api(node, 'POST /api/v1/backlogs/purge', queue)).body).toEqual({
+    purged: 2,
+    effects: expect.objectContaining({ records: 2, backup: 'yes' }),
+  });
   expect(await channel.deleteQueue('jobs')).toEqual({ messageCount: 2 });
   await expect.poll(() => node.storage.topic('jobs'), POLL).toBeUndefined();
   expect(await run(node, 'topic restore jobs')).toContain('Not restored: the definition of');
   await run(node, 'topic restore jobs --as copy');
   for (const name of ['jobs', 'copy']) expect(await channel.assertQueue(name)).toMatchObject({ messageCount: 2 });
   expect(`${(await channel.get('jobs')).content}`).toBe('a');
+});
+
+test('a purge says what goes, and the command that it names brings the messages back', async () => {
+  const site = await Site.open(['snapshots.dir=./snapshots', 'brokers.amqp.port=0']);
+  const node = await site.start();
+  const connection = await amqp.connect(`amqp://127.0.0.1:${portOf(node, 'amqp')}`);
+  onTestFinished(() => connection.close());
+  const channel = await connection.createConfirmChannel();
+  await channel.assertQueue('jobs');
+  const send = async (count) => {
+    for (let sent = 0; sent < count; sent++) channel.sendToQueue('jobs', Buffer.alloc(10_000), { persistent: true });
+    await channel.waitForConfirms();
+  };
+  const purge = async (validateOnly) =>
+    (await api(node, 'POST /api/v1/backlogs/purge', { kind: 'amqp', name: 'jobs', validateOnly })).body.effects;
+  expect(await purge(true)).toMatchObject({ records: 0, bytes: 0 });
+  await send(10);
+  for (let taken = 0; taken < 6; taken++) await channel.get('jobs', { noAck: true });
+  expect(await purge(true)).toMatchObject({ records: 4, bytes: expect.closeTo(40_000, -4), backup: 'no' });
+  await site.create(node);
+  expect(await purge(true)).toMatchObject({ records: 4, backup: 'yes' });
+  await send(1);
+  const { lines, ...done } = await purge(false);
+  expect(done).toMatchObject({ records: 5, bytes: expect.closeTo(50_000, -4), backup: 'partly' });
+  await run(node, /all but the newest 1 record: robust-server (.*)/.exec(lines.at(-1))[1]);
+  expect((await channel.assertQueue('jobs-before')).messageCount).toBeGreaterThanOrEqual(4);
 });
 
 test('the list of deleted topics counts the records that a restore brings back after an erasure', () =>

@@ -10,6 +10,7 @@ import { documented } from '../../admin/openapi.ts';
 import { BACKLOGS } from '../../admin/paths.ts';
 import { parseCount, parseLimit } from '../../admin/query.ts';
 import { SharedResult } from '../../admin/shared-result.ts';
+import { type EffectsJson, purgeEffects } from '../undo/effects.ts';
 import { type ClusterQueues, gatherQueues, ownQueues } from './cluster-queues.ts';
 import { firstSorted } from './first-sorted.ts';
 import { LocalQueues, type PeekedJson } from './local-queues.ts';
@@ -65,7 +66,8 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
   const fresh = new SharedResult(context.clock, () => gatherQueues(context, true));
 
   /** Does not tell a user who may not see the queue whether it exists. */
-  const find = async (request: FastifyRequest, { kind, name, vhost, broker }: Partial<QueueKey>): Promise<QueueRow> => {
+  const find = async (request: FastifyRequest, given: Partial<QueueKey>, mayReuse = true): Promise<QueueRow> => {
+    const { kind, name, vhost, broker } = given;
     if (kind === undefined || name === undefined) throw invalidRequest('kind and name are required');
     const key = { kind, name, vhost, broker };
     const findIn = ({ rows, silent }: ClusterQueues): QueueRow | undefined => {
@@ -76,7 +78,7 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
         hint: 'Try again',
       });
     };
-    const shared = await (all.reusable ?? fresh.reusable);
+    const shared = mayReuse ? await (all.reusable ?? fresh.reusable) : undefined;
     // the queue may be newer than the shared figures
     const row = (shared && findIn(shared)) ?? findIn(await fresh.next());
     if (row === undefined) throw unknownQueue(name);
@@ -154,18 +156,19 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
     documented({
       summary: "Removes a queue's ready messages. Those that consumers hold stay",
       body: { ...KEY, properties: { ...KEY_PROPERTIES, validateOnly: { type: 'boolean' } } },
-      responses: { 200: 'the number of messages removed', 400: 'error', 404: 'error' },
+      responses: { 200: 'the number of messages removed, their size and their backup', 400: 'error', 404: 'error' },
     }),
-    async (request): Promise<{ purged: number }> => {
-      const row = await find(request, request.body);
+    async (request): Promise<{ purged: number; effects: EffectsJson }> => {
+      const row = await find(request, request.body, false);
       allowAction(request, row, 'purge');
-      if (request.body.validateOnly) return { purged: row.ready };
+      const effects = await purgeEffects(context, row);
+      if (request.body.validateOnly) return { purged: row.ready, effects };
       const question = { queue: keyOf(row), topics: row.topics };
       const purged = await context.reports.one(row.node, purgeQueue, question, ACTION_TIMEOUT_MS);
       all.clear();
       fresh.clear();
       if (purged === null) throw movedError();
-      return { purged };
+      return { purged, effects };
     },
   );
 }

@@ -1,10 +1,17 @@
-/** Says what a deletion or a change of settings would destroy, and whether a backup can bring it back. */
+/** Says what a deletion, a purge or a change of settings would destroy, and whether a backup can bring it back. */
 import { lagFrom, Pace, type SegmentInfo, type ShardOffsets, type Topic, type TopicSettings } from '@robustmq/core';
-import { deletesMore, knownRetentions, ORIGINAL_ANNOTATION, readReferences, settlesWithin } from '@robustmq/core/internal';
+import {
+  deletesMore,
+  knownRetentions,
+  ORIGINAL_ANNOTATION,
+  readReferences,
+  settlesWithin,
+} from '@robustmq/core/internal';
 import { formatUnit } from '@robustmq/core/internal/cli';
 import type { AdminContext } from '../../admin/context.ts';
 import { roughSize } from '../../cli/progress.ts';
 import { pluralize } from '../cost/format.ts';
+import type { QueueRow } from '../queues/queue-row.ts';
 import { NodeSnapshots } from '../snapshots/node-snapshots.ts';
 
 /** For the shards, and again for the backup. A deletion must not wait for what is down. */
@@ -41,12 +48,16 @@ interface Loss {
 
 type Backup = readonly [NonNullable<EffectsJson['backup']>, text: string];
 
-/** @param after undefined for a deletion. @param erases the deletion keeps nothing for snapshots */
+/**
+ * @param after undefined for a deletion or purge. @param erases the deletion keeps nothing for snapshots
+ * @param purged the number of messages that a purge removes
+ */
 export async function effectsOf(
   context: AdminContext,
   topic: Topic,
   after: TopicSettings | undefined,
   erases: boolean,
+  purged?: number,
 ): Promise<EffectsJson> {
   const { clock } = context;
   const changes = after === undefined ? [] : changesOf(topic, after);
@@ -61,7 +72,11 @@ export async function effectsOf(
         context.storage().shards(topic),
         async (shard) => {
           ended.signal.throwIfAborted();
-          return lossIn(await shard.offsets(), await shard.segments(), topic.settings, after, clock.wall());
+          const offsets = await shard.offsets();
+          const all = (await shard.segments()).filter(
+            ({ state, end = Infinity }) => (state === 'SEALED' || state === 'OPEN') && end > offsets.logStart,
+          );
+          return purged ? newestIn(offsets, all, purged) : lossIn(offsets, all, topic.settings, after, clock.wall());
         },
         SHARDS_AT_ONCE,
       ),
@@ -72,16 +87,30 @@ export async function effectsOf(
         backup: 'unknown',
         lines: [...lines, 'Could not tell which records go: a shard does not answer.'],
       };
-    const [records, bytes] = [countFrom(losses, []), losses.reduce((sum, loss) => sum + loss.bytes, 0)];
-    if (records === 0) return { records, bytes: 0, changes, lines: [...lines, 'No stored record goes now.'] };
+    const stored = countFrom(losses, []);
+    if (stored === 0) return { records: 0, bytes: 0, changes, lines: [...lines, 'No stored record goes now.'] };
+    const records = purged ?? stored;
+    const bytes = Math.round(losses.reduce((sum, loss) => sum + loss.bytes, 0) * (records / stored));
     const [backup, text] = (await inTime(
-      backupOf(context, topic, losses, { erases, isDeleted: !after, signal: ended.signal }),
+      backupOf(context, topic, losses, { erases, isDeleted: !after && !purged, signal: ended.signal }),
     )) ?? ['unknown', 'Could not tell whether a snapshot has them.'];
-    const amount = `up to ${pluralize(records, 'record')} (${roughSize(bytes)})`;
-    return { records, bytes, backup, changes, lines: [...lines, `This deletes ${amount}.`, text] };
+    const amount = purged
+      ? `removes ${pluralize(records, 'message')} (about ${roughSize(bytes)})`
+      : `deletes up to ${pluralize(records, 'record')} (${roughSize(bytes)})`;
+    return { records, bytes, backup, changes, lines: [...lines, `This ${amount}.`, text] };
   } finally {
     ended.abort();
   }
+}
+
+export async function purgeEffects(context: AdminContext, { resource, topics, ready }: QueueRow): Promise<EffectsJson> {
+  const [topic, messages] = [context.storage().topic(topics[0] ?? ''), pluralize(ready, 'message')];
+  const none = (line: string): EffectsJson => ({ records: 0, bytes: 0, changes: [], lines: [line] });
+  if (resource.type === 'group') return none(`The group skips ${messages}. They stay in their topics.`);
+  if (ready === 0) return none('No message is ready.');
+  if (topic !== undefined) return await effectsOf(context, topic, undefined, false, ready);
+  const lines = [`This removes ${messages}.`, 'No backup can bring them back: the queue is only in memory.'];
+  return { records: ready, backup: 'no', changes: [], lines };
 }
 
 /** What the erasure of a name gives up of topics that are deleted already. */
@@ -108,14 +137,11 @@ function changesOf({ settings, origins }: Topic, after: TopicSettings): EffectsJ
 
 function lossIn(
   offsets: ShardOffsets,
-  all: readonly SegmentInfo[],
+  segments: SegmentInfo[],
   before: TopicSettings,
   after: TopicSettings | undefined,
   now: number,
 ): Loss {
-  const segments = all.filter(
-    ({ state, end = Infinity }) => (state === 'SEALED' || state === 'OPEN') && end > offsets.logStart,
-  );
   const [{ retention }, takes] = [after ?? before, after ? deletesMore(before, after) : 'any'];
   let [end, bytes, left] = [offsets.logStart, 0, segments.reduce((sum, one) => sum + one.bytes, 0)];
   for (const segment of segments.sort((a, b) => a.base - b.base)) {
@@ -126,6 +152,14 @@ function lossIn(
     [end, bytes] = [segment.end ?? offsets.committed, bytes + segment.bytes];
   }
   return { offsets, end, bytes };
+}
+
+/** A queue does not report where its ready messages are, so they are taken to be the newest, and of average size. */
+function newestIn(offsets: ShardOffsets, segments: readonly SegmentInfo[], count: number): Loss {
+  const [end, logStart] = [offsets.committed, Math.max(offsets.logStart, offsets.committed - count)];
+  const bytesOf = ({ base, end: to = end, bytes }: SegmentInfo): number =>
+    (bytes * Math.max(0, to - Math.max(base, logStart))) / Math.max(1, to - base);
+  return { offsets: { ...offsets, logStart }, end, bytes: segments.reduce((sum, one) => sum + bytesOf(one), 0) };
 }
 
 /** The records that go, from these offsets on. */
