@@ -1,5 +1,6 @@
 import { Moves } from '../../archive/moves/moves.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
+import { followsRestore } from '../../recovery/skips.ts';
 import type { Pace } from '../../runtime/async/pace.ts';
 import { errorToJson } from '../../runtime/errors.ts';
 import type { ShardLog } from '../../shard/log.ts';
@@ -39,6 +40,7 @@ export async function layoutOf(logs: readonly ShardLog[], query: LayoutQuery, pa
 function* addShard(report: LayoutReport, log: ShardLog, now: number): Generator<undefined, void> {
   // the chain can change while this function yields, so everything is read first
   const { logStart, committed, open, topic, environment } = log;
+  const { epoch } = log.store.head;
   const rows = log.rows.concat(openRowOf(log).map((row) => ({ ...row, end: committed })));
   const copies = log.deleting.filter(({ kept }) => kept === true);
   const nextStepOf = nextStepsOf(log, now);
@@ -48,7 +50,8 @@ function* addShard(report: LayoutReport, log: ShardLog, now: number): Generator<
   for (const row of rows) {
     yield;
     const offsets = Math.max(0, row.end - Math.max(row.base, logStart));
-    if (row.state === 'LOST' && !row.skipped) report.lostOffsets += offsets;
+    const isSkipped = row.skipped || followsRestore(row, { base: row.end, epoch });
+    if (row.state === 'LOST' && !isSkipped) report.lostOffsets += offsets;
     if (row.state === 'LOST' || row.bytes === 0) continue;
     // a segment's first append is not recorded; it followed the previous segment's last, by at most `segment.ms`
     const firstEndedAt = row.appendMinTs ?? row.appendMaxTs;

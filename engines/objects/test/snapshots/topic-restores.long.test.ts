@@ -25,6 +25,10 @@ test.each(CASES)('a %s topic comes back after a %s, and new records follow a gap
   const { base } = await world.write(name, 'new');
   expect(base).toBeGreaterThan(1000);
   expect(await world.offsetsOf(name)).toEqual([0, 1, 2, base]);
+  expect(
+    (await world.clock.run(world.storage().layout(world.storage().topic(name), { shards: { start: 0, end: 0 } })))
+      .lostOffsets,
+  ).toBe(0);
   await world.pass(3 * MINUTE);
   for (const takesOver of [false, true])
     expect(await keysOf(await world.backup.restored({ takesOver }), name)).toEqual([...KEYS, 'new']);
