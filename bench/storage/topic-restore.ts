@@ -3,7 +3,8 @@
  *
  * - Size, `[--mib 25]`: a bucket topic in MinIO is deleted and restored, and then one with ten times as much.
  * - Disk and bucket, `[--copy-mib 200]`: another topic gets 500 records a second, before and while a topic is restored
- *   again and again. On the node's disk, that copies every record.
+ *   again and again. On the node's disk, that copies every record. With `--every 10s`, snapshots back up the copies
+ *   meanwhile.
  * - Month: a simulated node with a steady load and scheduled snapshots, with and without `snapshots.keepDeleted`.
  */
 import assert from 'node:assert/strict';
@@ -27,9 +28,10 @@ import { pacedLoop } from '../support/paced-loop.ts';
 
 const RECORD_BYTES = 256 * 1024;
 const SHARDS = 4;
+const SETUP_EVERY = '10s';
 const flag = (value: string) => ({ type: 'string', default: value }) as const;
 const { values: flags } = parseArgs({
-  options: { only: { type: 'string' }, mib: flag('25'), 'copy-mib': flag('200') },
+  options: { only: { type: 'string' }, mib: flag('25'), 'copy-mib': flag('200'), every: flag('1h') },
 });
 const directory = await mkdtemp(join(tmpdir(), 'robust-bench-restore-'));
 const store = await mkdtemp('/dev/shm/robust-bench-minio-');
@@ -99,6 +101,7 @@ function latency(engine: string): Promise<void> {
       console.table({ before, during }, ['p50Ms', 'p99Ms']);
       report(`produce p99 during ${restores} restores on ${engine}`, during.p99Ms / before.p99Ms, 1.5);
     },
+    flags.every,
   );
 }
 
@@ -128,6 +131,7 @@ async function withTopic<T>(
   settings: string,
   mib: number,
   use: (node: ServerProcess, wire: KafkaWire) => Promise<T>,
+  every = SETUP_EVERY,
 ): Promise<T> {
   await minio.createBucket(bucket);
   const { region, accessKeyId, secretAccessKey } = minio;
@@ -136,11 +140,13 @@ async function withTopic<T>(
     : `http://127.0.0.1:${(meter.address() as AddressInfo).port}`;
   const sets = [
     `engines.${bucket}=${JSON.stringify({ use: 's3', bucket, endpoint, region, accessKeyId, secretAccessKey })}`,
-    `snapshots={engine: ${bucket}, every: 10s}`,
     `topics=[{match: orders, ${settings}}]`,
     'storage={maintenanceIntervalMs: 1s, manifestIntervalMs: 1s}',
   ];
-  const node = new ServerProcess({ data: await mkdtemp(join(directory, 'node-')), sets });
+  const data = await mkdtemp(join(directory, 'node-'));
+  const start = (interval: string) =>
+    new ServerProcess({ data, sets: [...sets, `snapshots={engine: ${bucket}, every: ${interval}}`] });
+  let node = start(SETUP_EVERY);
   try {
     await node.ready(180_000);
     const wire = await KafkaWire.open(node.ports.kafka);
@@ -154,7 +160,12 @@ async function withTopic<T>(
     await Promise.all(Array.from({ length: SHARDS }, (_, shard) => fill(shard)));
     const listedAt = Date.now() + 10_000;
     await until('a snapshot', async () => (await metric(node, 'snapshot_last_timestamp_seconds')) * 1000 > listedAt);
-    return await use(node, wire);
+    if (every !== SETUP_EVERY) {
+      await node.stop();
+      node = start(every);
+      await node.ready(180_000);
+    }
+    return await use(node, await KafkaWire.open(node.ports.kafka));
   } finally {
     await node.kill();
   }
