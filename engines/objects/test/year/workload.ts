@@ -140,8 +140,8 @@ export class Workload {
   async #changeRetention(topic): Promise<void> {
     const retention = { ms: this.#pick(RETENTIONS_MS) };
     this.#say(`${topic.name} keeps ${retention.ms / DAY} days`);
-    const isChange = retention.ms !== topic.settings.retention.ms;
-    await this.beforeMistake(topic, 'new retention', () => isChange);
+    const isLower = retention.ms < topic.settings.retention.ms;
+    await this.beforeMistake(topic, 'lower retention', () => isLower);
     topic.formerRetentionMs = topic.settings.retention.ms;
     topic.settings = (await this.#admin((storage) => storage.alterTopic(topic.name, { retention }))).settings;
     topic.changedAt = this.#cluster.clock.monotonic();
