@@ -329,7 +329,7 @@ export class ManifestUpdater {
     this.urgent.listed(urgentUpTo);
     const ids = idsOf(topics);
     this.#listed = ids;
-    await this.#options.shelf.listed?.(ids);
+    await this.#options.shelf.listed?.(new Set([...ids, ...this.#kept.map(({ segment }) => segment.id)]));
     return { number: this.#newest?.number ?? 0, ids, movesUpTo };
   }
 

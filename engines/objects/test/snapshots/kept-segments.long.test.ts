@@ -119,17 +119,21 @@ test.each([
   expect(notes.some((note) => note.includes('offsets 0-2 of shard 0'))).toBe(!isCopied);
 });
 
-test('a kept segment does not delay the erasure of a topic that shares its object', async () => {
-  const world = await backedUp(ON_BUCKET, {}, { visits: ON_BUCKET });
-  await world.clock.run(Promise.all([world.append('orders', 'fourth'), world.append('visits', 'erase-me')]));
-  await world.pass(2 * MINUTE);
-  await world.commit('deletion');
-  await world.clock.run(world.storage().deleteTopic('visits', { erase: true }));
-  await world.wait(DAY);
-  expect(world.inStore('erase-me')).toBe(false);
-  await world.backup.restoreTopic('orders');
-  expect(await keysOf(world, 'orders')).toEqual([...KEYS, 'fourth']);
-});
+test.each(['image', 'write-ahead object'])(
+  'a kept segment does not delay the erasure of a topic that shares its %s',
+  async (shared) => {
+    const world = await backedUp(ON_BUCKET, {}, { visits: ON_BUCKET });
+    await world.clock.run(Promise.all([world.append('orders', 'fourth'), world.append('visits', 'erase-me')]));
+    if (shared === 'image') await world.pass(2 * MINUTE);
+    else await world.clock.run(world.cluster.shard('orders', 0).shard.log.rollNow());
+    await world.commit('deletion');
+    await world.clock.run(world.storage().deleteTopic('visits', { erase: true }));
+    await world.wait(DAY);
+    expect(world.inStore('erase-me')).toBe(false);
+    await world.backup.restoreTopic('orders');
+    expect(await keysOf(world, 'orders')).toEqual(shared === 'image' ? [...KEYS, 'fourth'] : KEYS);
+  },
+);
 
 test('a drill follows a kept segment that production moves meanwhile', async () => {
   const world = await backedUp(ON_BUCKET, {}, { visits: ON_BUCKET });
