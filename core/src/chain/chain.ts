@@ -25,8 +25,8 @@ export interface HeadRow {
   readonly nextSeq: number;
   /** Wall time of the oldest trim whose records may still be in a segment of the chain. */
   readonly trimmedAt?: number | undefined;
-  /** The wall times of the latest explicit trim, and of the first one that led up to it without a long pause. */
-  readonly trims?: { readonly last: number; readonly since: number };
+  /** The wall times of the latest explicit trim, and of the latest that was no routine; how many came in a row. */
+  readonly trims?: { readonly last: number; readonly unusual: number; readonly count: number };
   readonly mirror?: MirrorHead;
 }
 

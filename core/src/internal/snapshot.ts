@@ -12,7 +12,14 @@ export type { Unrestored } from '../snapshot/restore-plan.ts';
 export type { ScheduleRow } from '../snapshot/scheduled/row.ts';
 export { SnapshotSchedule } from '../snapshot/scheduled/schedule.ts';
 export type { TableRestore, TableRestored } from '../snapshot/table-rows.ts';
-export { countSaved, type FoundTopic, keptTopics, newestFirst, type SavedCounts } from '../snapshot/topic/find.ts';
+export {
+  countSaved,
+  type FoundTopic,
+  keptTopics,
+  newestFirst,
+  type SavedCounts,
+  stableEndsOf,
+} from '../snapshot/topic/find.ts';
 export type { TopicRestore } from '../snapshot/topic/restore-row.ts';
 export { savedRecords, savedRows } from '../snapshot/topic/saved-state.ts';
 export { TopicRestores } from '../snapshot/topic/topic-restores.ts';

@@ -1,10 +1,22 @@
 import type { TopicSettings } from '../adapter.ts';
 
-/** Which records new settings delete that the old ones kept. Expiry and compaction may take them from any segment. */
-export function deletesMore(before: TopicSettings, after: TopicSettings): 'any' | 'oldest' | undefined {
-  const [old, next] = [limitsOf(before), limitsOf(after)];
-  const lowered = next.findIndex((limit, at) => limit < (old[at] ?? 0));
-  return lowered < 0 ? undefined : lowered < 2 ? 'any' : 'oldest';
+/** Expiry and compaction may take records from any segment. */
+const KINDS: readonly (keyof Lowered)[] = ['any', 'oldest'];
+
+/** The wall times of a topic's latest changes that deleted more. They show a change that has been put back since. */
+export type Lowered = Readonly<Partial<Record<'any' | 'oldest', number>>>;
+
+interface Version {
+  readonly settings: TopicSettings;
+  readonly lowered?: Lowered | undefined;
+}
+
+/** Which records the settings since `before` delete that its own kept. */
+export function deletesMore(before: Version, after: Version): keyof Lowered | undefined {
+  const [old, next] = [limitsOf(before.settings), limitsOf(after.settings)];
+  const first = next.findIndex((limit, at) => limit < (old[at] ?? 0));
+  const now = first < 0 ? undefined : first < 2 ? 'any' : 'oldest';
+  return KINDS.find((kind) => kind === now || (after.lowered?.[kind] ?? 0) > (before.lowered?.[kind] ?? 0));
 }
 
 function limitsOf({ retention, messageTtlMs = -1, cleanup }: TopicSettings): number[] {

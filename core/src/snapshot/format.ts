@@ -1,8 +1,10 @@
 /** The snapshot format, as described in README.md. This file does no I/O. */
+
 import { createHash } from 'node:crypto';
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import type { GapOutcomes } from '../batch/transactions/aborted.ts';
 import { RobustError, StorageError } from '../runtime/errors.ts';
+import type { Lowered } from '../settings/deletes-more.ts';
 import type { MirrorRow, Promoted } from '../topics/mirrored/state.ts';
 
 const MAGIC = 'robustmq snapshot';
@@ -84,8 +86,10 @@ export interface SavedTopic {
   readonly overrides: TopicOverrides;
   readonly settings: TopicSettings;
   readonly shards: readonly SavedShard[];
-  /** @internal The latest `HeadRow.trims.since` of its shards. */
-  readonly trimmedSince?: number;
+  /** @internal The latest `HeadRow.trims.last` of its shards. */
+  readonly trimmedAt?: number;
+  /** @internal */
+  readonly lowered?: Lowered | undefined;
   /** @internal */
   readonly mirror?: MirrorRow | undefined;
   /** @internal */

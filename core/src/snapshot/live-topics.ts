@@ -25,7 +25,7 @@ export interface LiveCluster {
 export interface TopicAtCut extends Topic {
   readonly overrides: TopicOverrides;
   /** @internal */
-  readonly stored: Pick<SavedTopic, 'mirror' | 'promoted'>;
+  readonly stored: Pick<SavedTopic, 'mirror' | 'promoted' | 'lowered'>;
 }
 
 /** Reads the topics from Meta, since this node's view may lag. @throws SNAPSHOT_DISTURBED */
@@ -34,7 +34,7 @@ export async function readTopics(cluster: LiveCluster, beforeCut: readonly Topic
   const mirrors = new Set(beforeCut.flatMap(({ id, stored }) => (stored.mirror ? id : [])));
   const topics: TopicAtCut[] = [];
   for await (const { key, value } of rowsOf(meta, TOPICS)) {
-    const { id, name, shards, overrides, mirror, promoted } = topicCodec.decode(value, key);
+    const { id, name, shards, overrides, mirror, promoted, lowered } = topicCodec.decode(value, key);
     if (name === NAME_INDEX_TOPIC) continue; // rebuilt from the log
     if (mirror === undefined && mirrors.has(id)) throw snapshotDisturbedError(`the mirror ${name} was promoted`);
     await unlessDeleted(cluster, id, async () => {
@@ -44,7 +44,7 @@ export async function readTopics(cluster: LiveCluster, beforeCut: readonly Topic
         const retryable = (await storage.isDeleted?.(id)) !== true;
         throw new StorageError('TOPIC_UNKNOWN', 'this node does not know the topic yet', { retryable });
       });
-      topics.push({ ...topic, overrides, stored: { mirror, promoted } });
+      topics.push({ ...topic, overrides, stored: { mirror, promoted, lowered } });
     });
   }
   return topics;

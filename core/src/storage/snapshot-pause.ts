@@ -2,7 +2,8 @@
  * The work that a node pauses while a snapshot is taken. Every pause times out, because the node that requested it may
  * have died.
  */
-import type { SegmentRow } from '../chain/chain.ts';
+
+import type { HeadRow, SegmentRow } from '../chain/chain.ts';
 import { sleep } from '../runtime/async/sleep.ts';
 import { deletionTime } from '../runtime/deletion-clock.ts';
 import type { Clock, Timer } from '../runtime/world.ts';
@@ -48,8 +49,8 @@ export interface ShardEnd {
   readonly openFrom?: number | undefined;
   /** @internal Changes when a segment is sealed, replaced or listed. Absent up to release 0.1.1. */
   readonly chain?: string;
-  /** @internal See `HeadRow.trims`. */
-  readonly trimmedSince?: number | undefined;
+  /** @internal */
+  readonly trims?: HeadRow['trims'];
 }
 
 type PausedShard = ChainView & { readonly epoch: number };
@@ -145,7 +146,7 @@ function endOf({ topic, index, logStart, committed, lastStable, epoch, rows, del
     end: committed,
     epoch,
     chain,
-    ...(store.head.trims && { trimmedSince: store.head.trims.since }),
+    ...(store.head.trims && { trims: store.head.trims }),
     ...(lastStable < committed && { openFrom: lastStable }),
   };
 }

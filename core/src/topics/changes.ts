@@ -7,6 +7,7 @@ import { featuresOfSettings } from '../membership/features.ts';
 import { refuseLocalTopic } from '../membership/local-topics.ts';
 import { requireFeature } from '../membership/used-features.ts';
 import { isStorageError, messageWithHint, StorageError } from '../runtime/errors.ts';
+import { deletesMore } from '../settings/deletes-more.ts';
 import {
   DEFAULT_INTERNAL_SHARDS,
   existingInternalShards,
@@ -229,8 +230,10 @@ export class TopicChanges {
       });
     for (const feature of featuresOfSettings(changes)) await requireFeature(this.#environment, feature, options);
     if (options.validateOnly) return changed;
+    const takes = deletesMore(known.topic, changed);
+    const lowered = takes ? { ...row.lowered, [takes]: Math.floor(this.#environment.clock.wall()) } : row.lowered;
     return this.#replace(
-      { ...row, ...(row.mirror && { mirror: rememberCompaction(row.mirror, known.topic) }) },
+      { ...row, lowered, ...(row.mirror && { mirror: rememberCompaction(row.mirror, known.topic) }) },
       known.revision,
     );
   }

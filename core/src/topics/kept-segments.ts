@@ -1,6 +1,6 @@
 /** Ends the references to segments (`chain/references.ts`), and deletes each segment after its last user. */
 import { forgetRetentions, isStillKept, readKeep } from '../chain/backed-up.ts';
-import { type SegmentRow, segmentId, segmentKey } from '../chain/chain.ts';
+import { type SegmentRow, segmentId, segmentIdPrefix, segmentKey } from '../chain/chain.ts';
 import {
   creatorKey,
   keptOnly,
@@ -86,8 +86,11 @@ export class KeptSegments {
     void this.#loop.stop();
   }
 
-  /** Keeps nothing of the deleted topics with this name. @returns whether there was anything to give up */
-  async erase(name: string): Promise<boolean> {
+  /**
+   * Keeps nothing of the deleted topics with this name, not even for their restored copies that are deleted too.
+   * @param id of the one that was just deleted. @returns whether there was anything to give up
+   */
+  async erase(name: string, id?: string): Promise<boolean> {
     let isDeleting = false;
     for await (const { key, value } of rowsOf(this.#environment.meta, deletingKey(''))) {
       const topic = topicCodec.decode(value, key);
@@ -95,7 +98,13 @@ export class KeptSegments {
       isDeleting ||= topic.name === name;
     }
     if (isDeleting) await sleep(this.#environment, SETTLE_MS);
-    return (await this.giveUp(({ kept }) => kept?.name === name)) > 0 || isDeleting;
+    const own = (await readReferences(this.#environment.meta)).flatMap(({ reference: { kept, row } }) =>
+      kept?.name === name ? row.id : [],
+    );
+    const [ids, prefix] = [new Set(own), id && segmentIdPrefix(id)];
+    return (
+      (await this.giveUp(({ row }) => ids.has(row.id) || (!!prefix && row.id.startsWith(prefix)))) > 0 || isDeleting
+    );
   }
 
   /** Stops keeping segments for backups. @returns their size */

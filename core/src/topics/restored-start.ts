@@ -2,12 +2,37 @@
  * An archive has no consumer positions, so after a restore every consumer looks new, even one with a backlog. The same
  * holds for the queues of a standby cluster.
  */
-import type { Shard, ShardOffsets, Topic } from '../adapter.ts';
+import type { Shard, ShardOffsets, Topic, TopicOverrides } from '../adapter.ts';
 
 const ANNOTATION = 'robust.restored';
 const STARTS_ANNOTATION = 'robust.restored-from';
-/** The id of the topic from whose snapshot this one was restored into a running cluster. */
-export const ORIGINAL_ANNOTATION = 'robust.original';
+const ORIGINAL_ANNOTATION = 'robust.original';
+
+/** The topic and snapshot from which a topic was restored into a running cluster. */
+export interface Original {
+  readonly id: string;
+  readonly takenAt: number;
+  /** The sum of its shards' end offsets. */
+  readonly end: number;
+}
+
+interface Saved {
+  readonly id: string;
+  readonly shards: readonly { readonly end: number }[];
+}
+
+export function originalAnnotation(saved: Saved, takenAt: number): Readonly<Record<string, string>> {
+  return { [ORIGINAL_ANNOTATION]: JSON.stringify({ id: saved.id, takenAt, end: endOf(saved) }) };
+}
+
+export function originalOf({ annotations }: Pick<TopicOverrides, 'annotations'>): Original | undefined {
+  return JSON.parse(annotations?.[ORIGINAL_ANNOTATION] ?? 'null') ?? undefined;
+}
+
+/** Whether the restore from `original` went as far as a snapshot's topic does. */
+export function hasAllOf(original: Original | undefined, saved: Saved): boolean {
+  return original?.id === saved.id && original.end >= endOf(saved);
+}
 
 /**
  * Marks a topic as restored. `nextOffsets` has each shard's offset for the first record after the restore.
@@ -50,4 +75,8 @@ export function restoredEndsOf(topic: Pick<Topic, 'annotations'>): readonly numb
 /** Where a subscription starts in a topic that is newer than itself. It has seen a restored topic's records before. */
 export function firstNewOffset({ topic, index }: Pick<Shard, 'topic' | 'index'>): number {
   return topic.annotations?.[ORIGINAL_ANNOTATION] === undefined ? 0 : (restoredEndsOf(topic)[index] ?? 0);
+}
+
+function endOf({ shards }: Saved): number {
+  return shards.reduce((sum, { end }) => sum + end, 0);
 }

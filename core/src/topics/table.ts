@@ -11,6 +11,7 @@ import { flatName, type Topic, type TopicEvent, type TopicOverrides } from '../a
 import { type FollowedRow, FollowedRows, type FollowedRowsOptions } from '../meta/followed-rows.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { rowsOf } from '../meta/rows-of.ts';
+import type { Lowered } from '../settings/deletes-more.ts';
 import { isInternal } from '../settings/internal.ts';
 import type { PolicyWithHolds, TopicPolicy } from '../settings/policy.ts';
 import { QUEUE_NAME_ANNOTATION, queueOfSeparateTopic, RULES_ACCEPTED_ANNOTATION } from '../settings/separate-queues.ts';
@@ -26,14 +27,16 @@ export interface TopicRow {
   readonly overrides: TopicOverrides;
   readonly mirror?: MirrorRow | undefined;
   readonly promoted?: Promoted | undefined;
+  readonly lowered?: Lowered | undefined;
 }
 
 export const topicCodec: RowCodec<TopicRow> = rowCodec('T', 1, (json) => {
   const { id, name, shards } = json;
   if (typeof id !== 'string' || typeof name !== 'string' || typeof shards !== 'number')
     throw new Error('a field is missing');
-  const { overrides, mirror, promoted } = json as Partial<TopicRow>; // validated before it was written
-  return { id, name, shards, overrides: overrides ?? {}, ...(mirror && { mirror }), ...(promoted && { promoted }) };
+  const { overrides, mirror, promoted, lowered } = json as Partial<TopicRow>; // validated before it was written
+  const optional = { ...(mirror && { mirror }), ...(promoted && { promoted }), ...(lowered && { lowered }) };
+  return { id, name, shards, overrides: overrides ?? {}, ...optional };
 });
 
 export const TOPICS = 'topic/';

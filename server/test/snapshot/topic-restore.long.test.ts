@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { encodeBatch } from '@robustmq/core';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -130,6 +131,51 @@ test('a topic that is deleted again just after its restore is still in the snaps
   expect(await recordsOf(node, 'orders')).toEqual(['0 a']);
 });
 
+test('the deletion of a fresh copy names the snapshot that it came from', async () => {
+  const site = await Site.open();
+  const node = await site.start();
+  await run(node, 'topic create orders');
+  await append(node, 'orders', ['a', 'b', 'c']);
+  await site.create(node, 'full');
+  const at = new Date().toISOString();
+  await node.storage.shard(node.storage.topic('orders'), 0).trim(3);
+  await site.create(node, 'empty');
+  await run(node, `topic restore orders --at ${at} --as copy`);
+  await run(node, /can bring them back: robust-server (.*)/.exec(await run(node, 'topic delete copy'))[1]);
+  expect(await recordsOf(node, 'copy')).toEqual(RECORDS);
+});
+
+test('a deleted topic is listed until a restore has all its records', async () => {
+  const site = await Site.open();
+  const node = await site.start();
+  const listed = async () => (await api(node, 'GET /api/v1/deleted-topics')).body.topics.map(({ records }) => records);
+  await run(node, 'topic create orders');
+  await append(node, 'orders', ['a']);
+  await site.create(node, 'early');
+  await run(node, 'topic restore orders --as early');
+  await append(node, 'orders', ['b', 'c']);
+  await site.create(node, 'late');
+  await run(node, 'topic delete orders');
+  expect(await listed()).toEqual([3]);
+  await run(node, 'topic restore orders');
+  await site.create(node, 'restored');
+  for (const line of ['topic delete orders', 'topic restore orders']) await run(node, line);
+  expect(await listed()).toEqual([]);
+  expect((await api(node, 'POST /api/v1/topic-restores', { topic: 'unknown' })).status).toBe(404);
+});
+
+test('a deletion does not promise the records of a transaction that was open at the snapshot', async () => {
+  const site = await Site.open();
+  const node = await site.start();
+  await run(node, 'topic create orders');
+  await append(node, 'orders', ['a']);
+  const records = [1, 2, 3].map((timestamp) => ({ timestamp, key: null, value: null }));
+  const batch = encodeBatch(records, { producer: { id: 1, epoch: 0, sequence: 0 }, transactional: true });
+  await node.storage.shard(node.storage.topic('orders'), 0).append([batch]);
+  await site.create(node);
+  expect(await run(node, 'topic delete orders --dry-run')).toContain('all but the newest 3 records');
+});
+
 test('a deletion says which records no backup has', async () => {
   const site = await Site.open([]);
   const bare = await site.start();
@@ -230,31 +276,36 @@ test("an AMQP queue's messages come back once it is declared again", async () =>
   expect(`${(await channel.get('jobs')).content}`).toBe('a');
 });
 
-test('a purge says what goes, and the command that it names brings the messages back', async () => {
-  const site = await Site.open(['snapshots.dir=./snapshots', 'brokers.amqp.port=0']);
-  const node = await site.start();
-  const connection = await amqp.connect(`amqp://127.0.0.1:${portOf(node, 'amqp')}`);
-  onTestFinished(() => connection.close());
-  const channel = await connection.createConfirmChannel();
-  await channel.assertQueue('jobs');
-  const send = async (count) => {
-    for (let sent = 0; sent < count; sent++) channel.sendToQueue('jobs', Buffer.alloc(10_000), { persistent: true });
-    await channel.waitForConfirms();
-  };
-  const purge = async (validateOnly) =>
-    (await api(node, 'POST /api/v1/backlogs/purge', { kind: 'amqp', name: 'jobs', validateOnly })).body.effects;
-  expect(await purge(true)).toMatchObject({ records: 0, bytes: 0 });
-  await send(10);
-  for (let taken = 0; taken < 6; taken++) await channel.get('jobs', { noAck: true });
-  expect(await purge(true)).toMatchObject({ records: 4, bytes: expect.closeTo(40_000, -4), backup: 'no' });
-  await site.create(node);
-  expect(await purge(true)).toMatchObject({ records: 4, backup: 'yes' });
-  await send(1);
-  const { lines, ...done } = await purge(false);
-  expect(done).toMatchObject({ records: 5, bytes: expect.closeTo(50_000, -4), backup: 'partly' });
-  await run(node, /all but the newest 1 record: robust-server (.*)/.exec(lines.at(-1))[1]);
-  expect((await channel.assertQueue('jobs-before')).messageCount).toBeGreaterThanOrEqual(4);
-});
+test.each(['jobs', 'jobs:high'])(
+  'a purge of %s says what goes, and the command that it names brings the messages back',
+  async (name) => {
+    const site = await Site.open(['snapshots.dir=./snapshots', 'brokers.amqp.port=0']);
+    const node = await site.start();
+    const connection = await amqp.connect(`amqp://127.0.0.1:${portOf(node, 'amqp')}`);
+    onTestFinished(() => connection.close());
+    const channel = await connection.createConfirmChannel();
+    await channel.assertQueue(name);
+    const send = async (count) => {
+      for (let sent = 0; sent < count; sent++) channel.sendToQueue(name, Buffer.alloc(10_000), { persistent: true });
+      await channel.waitForConfirms();
+    };
+    const purge = async (validateOnly) =>
+      (await api(node, 'POST /api/v1/backlogs/purge', { kind: 'amqp', name, validateOnly })).body.effects;
+    expect(await purge(true)).toMatchObject({ records: 0, bytes: 0 });
+    await send(10);
+    for (let taken = 0; taken < 6; taken++) await channel.get(name, { noAck: true });
+    expect(await purge(true)).toMatchObject({ records: 4, bytes: expect.closeTo(40_000, -4), backup: 'no' });
+    await site.create(node);
+    expect(await purge(true)).toMatchObject({ records: 4, backup: 'yes' });
+    await send(1);
+    const { lines, ...done } = await purge(false);
+    expect(done).toMatchObject({ records: 5, bytes: expect.closeTo(50_000, -4), backup: 'partly' });
+    const report = await run(node, /all but the newest 1 record: robust-server (.*)/.exec(lines.at(-1))[1]);
+    expect(
+      (await channel.assertQueue(/until the queue (\S+) is declared/.exec(report)[1])).messageCount,
+    ).toBeGreaterThanOrEqual(4);
+  },
+);
 
 test('the list of deleted topics counts the records that a restore brings back after an erasure', () =>
   withStore(async (store) => {

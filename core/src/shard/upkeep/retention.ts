@@ -14,8 +14,8 @@ import { pinsOn, rowsPastRetention } from './pinned.ts';
 
 /** Maximum rows changed per commit. */
 const MAX_ROWS = 100;
-/** A shard that is trimmed more often than this is trimmed by an application, and not by mistake. */
-const ROUTINE_MS = 6 * 3_600_000;
+/** After this many trims with no longer pause, a shard is trimmed by an application, and not by mistake. */
+const ROUTINE = { count: 3, pauseMs: 6 * 3_600_000 };
 
 /** Advances the log start to `before`, never backwards. Whole segments below it are deleted after the grace period. */
 export async function trimTo(log: LogView, before: number): Promise<number> {
@@ -31,7 +31,8 @@ export async function trimTo(log: LogView, before: number): Promise<number> {
   // a copy is trimmed as its source expires
   if (!log.origin.isCopy) await keepInLog(log, visible(log, before));
   const [last, earlier] = [Math.floor(log.environment.clock.wall()), log.store.head.trims];
-  const trims = { last, since: earlier && last - earlier.last < ROUTINE_MS ? earlier.since : last };
+  const count = earlier && last - earlier.last < ROUTINE.pauseMs ? earlier.count + 1 : 1;
+  const trims = { last, count, unusual: earlier && count > ROUTINE.count ? earlier.unusual : last };
   const head = log.topic.internal || isHeldByQueue(log.topic) ? {} : { trims };
   const gone = log.rows.filter((row) => row.end <= before);
   for (let at = 0; at < gone.length || at === 0; at += MAX_ROWS) {

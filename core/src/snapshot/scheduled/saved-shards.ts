@@ -38,7 +38,7 @@ export interface ShardCopy {
   hasTimedOut?: boolean;
   /** It may have been trimmed by mistake since the last finished snapshot. */
   isTrimmed?: boolean;
-  trimmedSince?: number | undefined;
+  trimmedAt?: number | undefined;
 }
 
 export interface CopyOptions extends LiveCluster {
@@ -133,9 +133,8 @@ export class ShardCopier {
     const put = (bytes: Uint8Array): Promise<BlobRef> =>
       writer.put(bytes).catch((cause: unknown) => Promise.reject(new StoreFailure('the store failed', { cause })));
     const mayLeaveOut = !isAlwaysCopied(topic);
-    copy.isTrimmed ||=
-      mayLeaveOut && logStart > copy.bounds.logStart && (found.trimmedSince ?? 0) > copy.savedAt - MAX_SKEW_MS;
-    copy.trimmedSince = mayLeaveOut ? found.trimmedSince : undefined;
+    copy.isTrimmed ||= logStart > copy.bounds.logStart && (found.trims?.unusual ?? 0) > copy.savedAt - MAX_SKEW_MS;
+    copy.trimmedAt = found.trims?.last;
     const copied = (segments: readonly SavedSegment[]): void => {
       const reached = segments.at(-1)?.end ?? 0;
       if (isCompacted(topic) || reached < Math.max(copy.bounds.end, logStart + 1))

@@ -238,7 +238,7 @@ export class Series {
           copies.flatMap(({ segments }) => segments.slice(from, to)),
           (segment) => segment.id,
         );
-      const trimmedSince = copies.reduce((latest, copy) => Math.max(latest, copy.trimmedSince ?? 0), 0);
+      const trimmedAt = copies.reduce((latest, copy) => Math.max(latest, copy.trimmedAt ?? 0), 0);
       saved.push({
         name,
         id,
@@ -246,7 +246,7 @@ export class Series {
         settings,
         shards,
         segments: [...(await put(0, -1)), ...(await put(-1))],
-        ...(trimmedSince > 0 && { trimmedSince }),
+        ...(trimmedAt > 0 && { trimmedAt }),
         ...stored,
       });
     }

@@ -7,10 +7,10 @@ const MAX_SPARED = 100;
 
 /** Whether a topic with records was deleted, or has got settings that delete more. */
 export function hasLostTopic(before: readonly SavedTopic[], after: readonly SavedTopic[]): boolean {
-  const now = new Map(after.map(({ id, settings }) => [id, settings]));
+  const now = new Map(after.map((topic) => [topic.id, topic]));
   return before
     .filter(({ name, shards }) => !isInternal(name) && shards.some(({ logStart, end }) => end > logStart))
-    .some(({ id, settings }) => !now.has(id) || deletesMore(settings, now.get(id) ?? settings));
+    .some((topic) => !now.has(topic.id) || deletesMore(topic, now.get(topic.id) ?? topic));
 }
 
 /** The times of the snapshots that the one after `previous` spares. */

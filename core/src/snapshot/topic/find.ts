@@ -59,14 +59,29 @@ export async function keptTopics(meta: Meta, now: number): Promise<Set<string>> 
   return ids;
 }
 
-/** Counts the offsets that a restore may bring back, and those that were left to a store which keeps none of them. */
-export async function countSaved(folder: SnapshotFolder, saved: SavedTopic, isKept: boolean): Promise<SavedCounts> {
+/**
+ * Counts the offsets that a restore may bring back, and those that were left to a store which keeps none of them.
+ * @param below by shard, where the count ends
+ */
+export async function countSaved(
+  folder: SnapshotFolder,
+  saved: SavedTopic,
+  isKept: boolean,
+  below: readonly number[] = [],
+): Promise<SavedCounts> {
   const counts = { records: 0, goneRecords: 0 };
   for (const [shard, segments] of (await folder.segments(saved).catch(skip)) ?? [])
     for (const { base, end, archived } of segments.filter(({ lost }) => !lost))
-      counts[archived && !isKept ? 'goneRecords' : 'records'] +=
-        end - Math.max(base, saved.shards[shard]?.logStart ?? 0);
+      counts[archived && !isKept ? 'goneRecords' : 'records'] += Math.max(
+        0,
+        Math.min(end, below[shard] ?? end) - Math.max(base, saved.shards[shard]?.logStart ?? 0),
+      );
   return counts;
+}
+
+/** By shard: a restore lacks records from here on, because it aborts the open transactions. */
+export function stableEndsOf({ shards }: SavedTopic): number[] {
+  return shards.map(({ end, openFrom = end }) => openFrom);
 }
 
 /** For a snapshot that is damaged, or was pruned meanwhile. */

@@ -34,7 +34,8 @@ export function reportOn(
     missing.length > MAX_NAMED && `${missing.length - MAX_NAMED} more ranges of offsets`,
     saved.shards.some(({ openFrom }) => openFrom !== undefined) && 'transactions that were open at the snapshot',
     'other positions. Queues, dead letters and RocketMQ groups start at the first record, and MQTT sessions after the last',
-    hold && `the definition of ${hold.name}. Its messages wait until a queue with the topic's name is declared`,
+    hold &&
+      `the definition of ${hold.name}. Its messages wait until ${row.name === saved.name ? 'it' : `the queue ${row.name}`} is declared`,
     tableSettingsOf(saved.settings) &&
       `its table. To start a new one: robust-server topic alter ${row.name} --table-to STORE`,
     saved.mirror && `its link to the source ${saved.mirror.source}`,

@@ -15,14 +15,14 @@ import { errorToJson, isStorageError, RobustError, StorageError } from '../../ru
 import { isInternal } from '../../settings/internal.ts';
 import { mergeOverrides } from '../../settings/settings.ts';
 import type { InternalStorage } from '../../storage/interface.ts';
-import { ORIGINAL_ANNOTATION, restoreAnnotations } from '../../topics/restored-start.ts';
+import { originalAnnotation, originalOf, restoreAnnotations } from '../../topics/restored-start.ts';
 import { deletingKey, restoringKey, type TopicRow, topicCodec, topicKey, topicOf } from '../../topics/table.ts';
 import { SnapshotFolder } from '../folder.ts';
 import type { SavedTopic } from '../format.ts';
 import { indexesOf } from '../live-topics.ts';
 import type { ShardPlan } from '../restore-plan.ts';
 import { withPin } from '../scheduled/pins.ts';
-import { chooseSnapshot } from './choose.ts';
+import { chooseSnapshot, liveVersion, NEWEST } from './choose.ts';
 import { type FoundTopic, newestFirst } from './find.ts';
 import { reportOn } from './report.ts';
 import { endedKey, RESTORES, RestoreRow, type TopicRestore } from './restore-row.ts';
@@ -74,11 +74,13 @@ export class TopicRestores {
     if (known?.state === 'running' && known.from.name === topic && !isDryRun) return known;
     const planned = await withStore(async (store): Promise<TopicRestore> => {
       const snapshots = newestFirst(store, { ...this.#environment, cluster: this.#options.cluster }, at);
-      const [found, ...others] = await chooseSnapshot(snapshots, topic, at, storage.topic(topic));
+      const live = await liveVersion(this.#environment.meta, storage.policy, topic);
+      const [found, ...others] = await chooseSnapshot(snapshots, topic, at, live);
       const { saved, manifest } = found;
-      const more = others.map(
-        ({ label, manifest }) => `Another snapshot, ${label}: ${commandFor(topic, manifest, `${topic}-other`)}`,
-      );
+      const more = others.map(({ label, lost, manifest }) => {
+        const count = lost > 0 ? ` (${lost} lost record${lost === 1 ? '' : 's'})` : '';
+        return `Another snapshot, ${label}${count}: ${commandFor(topic, manifest, `${topic}-other`)}`;
+      });
       const from = {
         name: topic,
         id: saved.id,
@@ -86,8 +88,9 @@ export class TopicRestores {
         snapshot: manifest.name,
         takenAt: manifest.takenAt,
       };
+      const isDone = known?.id === saved.id && found.lost === 0;
       if (known?.state === 'running' || (await storage.hasTopic(name)))
-        throw existsError(name, from, storage.topic(name), more);
+        throw existsError(name, from, storage.topic(name), more, isDone);
       const row = this.#rowOf(saved, { id: random.uuid(), name });
       await storage.createTopic(name, { overrides: { ...row.overrides, shards: row.shards }, validateOnly: true });
       const shards = await this.#savedShards(found);
@@ -95,6 +98,7 @@ export class TopicRestores {
       for (const shard of indexesOf(row)) plans.push((await findSources(this.#environment, shards, shard)).plan);
       const report = reportOn(saved, row, plans);
       const notes = [
+        ...(found.lost > 0 && found.label !== NEWEST ? [`This is the last snapshot ${found.label}.`] : []),
         ...(isDryRun ? await restoreState(found, topicOf(row, storage.policy), true) : []),
         ...report.notes,
         ...more,
@@ -209,7 +213,7 @@ export class TopicRestores {
       const notes = [...(await restoreState(found, topic, false)), ...job.value.notes];
       for (const owner of holds.owners()) await owner.beforeCreate(name);
       const overrides = mergeOverrides(row.overrides, {
-        annotations: { ...restoreAnnotations(ends), [ORIGINAL_ANNOTATION]: from.id },
+        annotations: { ...restoreAnnotations(ends), ...originalAnnotation(saved, manifest.takenAt) },
       });
       const puts = [
         { key: topicKey(name), value: topicCodec.encode({ ...row, overrides }) },
@@ -241,9 +245,10 @@ function existsError(
   from: TopicRestore['from'],
   existing?: Topic,
   more: readonly string[] = [],
+  isDone = false,
 ): StorageError {
   let what = 'exists or is being restored';
-  if (existing?.annotations?.[ORIGINAL_ANNOTATION] === from.id) what = 'is restored already';
+  if (isDone || (existing && originalOf(existing)?.id === from.id)) what = 'is restored already';
   else if (name === from.name && existing && existing.id !== from.id)
     what = 'was created again after its deletion, perhaps by a client';
   return new StorageError('TOPIC_EXISTS', `topic ${name} ${what}, and a restore never overwrites`, {

@@ -57,7 +57,7 @@ test('expired records are not kept when the deletion clock is corrected while th
 
 test.each([
   ['expiry', 0],
-  ['hourly trims', 1],
+  ['hourly trims', 3],
 ])('of the snapshots under %s, %i are spared from thinning', async (load, spared) => {
   const world = await backedUp({ ...ON_BUCKET, retention: { ms: 9 * HOUR } });
   for (let hour = 0; hour < 48; hour++) {
@@ -134,6 +134,19 @@ test.each(['image', 'write-ahead object'])(
     expect(await keysOf(world, 'orders')).toEqual(shared === 'image' ? [...KEYS, 'fourth'] : KEYS);
   },
 );
+
+test('an erasure covers what a deleted copy of the topic keeps', async () => {
+  const world = await backedUp(ON_BUCKET);
+  await world.backup.restoreTopic('orders', { as: 'copy' });
+  await world.pass(3 * MINUTE);
+  await world.clock.run(world.storage().deleteTopic('copy'));
+  await world.pass(3 * MINUTE);
+  const { id } = world.storage().topic('orders');
+  await world.clock.run(world.storage().deleteTopic('orders', { erase: true }));
+  await world.clock.run(servicesOf(world.storage()).get(KeptSegments).erase('orders', id));
+  await world.wait(DAY);
+  expect(world.inStore('first')).toBe(false);
+});
 
 test('a drill follows a kept segment that production moves meanwhile', async () => {
   const world = await backedUp(ON_BUCKET, {}, { visits: ON_BUCKET });

@@ -1,12 +1,6 @@
 /** Says what a deletion, a purge or a change of settings would destroy, and whether a backup can bring it back. */
 import { lagFrom, Pace, type SegmentInfo, type ShardOffsets, type Topic, type TopicSettings } from '@robustmq/core';
-import {
-  deletesMore,
-  knownRetentions,
-  ORIGINAL_ANNOTATION,
-  readReferences,
-  settlesWithin,
-} from '@robustmq/core/internal';
+import { deletesMore, knownRetentions, originalOf, readReferences, settlesWithin } from '@robustmq/core/internal';
 import { formatUnit } from '@robustmq/core/internal/cli';
 import type { AdminContext } from '../../admin/context.ts';
 import { roughSize } from '../../cli/progress.ts';
@@ -142,7 +136,10 @@ function lossIn(
   after: TopicSettings | undefined,
   now: number,
 ): Loss {
-  const [{ retention }, takes] = [after ?? before, after ? deletesMore(before, after) : 'any'];
+  const [{ retention }, takes] = [
+    after ?? before,
+    after ? deletesMore({ settings: before }, { settings: after }) : 'any',
+  ];
   let [end, bytes, left] = [offsets.logStart, 0, segments.reduce((sum, one) => sum + one.bytes, 0)];
   for (const segment of segments.sort((a, b) => a.base - b.base)) {
     left -= segment.bytes;
@@ -176,18 +173,19 @@ async function backupOf(
   losses: readonly Loss[],
   { erases, isDeleted, signal }: { erases: boolean; isDeleted: boolean; signal: AbortSignal },
 ): Promise<Backup> {
-  const as = isDeleted ? topic.name : `${topic.name}-before`;
+  // no queue could be declared on a topic with the prefixes that AMQP uses for special names
+  const as = isDeleted ? topic.name : `${topic.name.replace(/^amqp-[-.]+/, 'queue-').slice(0, 240)}-before`;
+  const original = originalOf(topic);
   const { meta } = context.storage().environment;
   const snapshots = context.services.get(NodeSnapshots);
   if (!snapshots.hasLocation) return ['no', 'No backup can bring them back: no snapshot location is configured.'];
-  const { newestFirst } = await import('@robustmq/core/internal/snapshot');
+  const { newestFirst, stableEndsOf } = await import('@robustmq/core/internal/snapshot');
   return await snapshots.withStore(signal, async (store): Promise<Backup> => {
     let searched = 0;
     for await (const { folder, manifest, topics } of newestFirst(store, { meta, cluster: snapshots.cluster })) {
-      const saved = [topic.id, topic.annotations?.[ORIGINAL_ANNOTATION]].flatMap(
-        (id) => topics.find((one) => one.id === id) ?? [],
-      )[0];
-      if (saved === undefined && ++searched < MAX_SNAPSHOTS) continue;
+      const isBeforeRestore = original !== undefined && manifest.takenAt <= original.takenAt;
+      const saved = topics.find(({ id }) => id === (isBeforeRestore ? original.id : topic.id));
+      if (saved === undefined && ((original && !isBeforeRestore) || ++searched < MAX_SNAPSHOTS)) continue;
       if (saved === undefined) break;
       const isLeftOut = [...(await folder.segments(saved)).values()].flat().some(({ archived }) => archived);
       const isKept =
@@ -197,10 +195,7 @@ async function backupOf(
       if (isLeftOut && !isKept) return ['no', `The snapshot of ${at} cannot bring back those in an archive or bucket.`];
       if (isLeftOut && (await context.storage().findNodeWithout('kept-segments')) !== undefined)
         return ['unknown', 'Could not tell whether a snapshot keeps them: a node runs an older release.'];
-      const newer = countFrom(
-        losses,
-        saved.shards.map(({ end }) => end),
-      );
+      const newer = countFrom(losses, stableEndsOf(saved));
       if (newer === countFrom(losses, [])) break;
       const command = `robust-server topic restore ${saved.name} --at ${at}${as === saved.name ? '' : ` --as ${as}`}`;
       const which = newer === 0 ? 'them back' : `back all but the newest ${pluralize(newer, 'record')}`;

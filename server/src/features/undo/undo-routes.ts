@@ -1,7 +1,7 @@
 import { TEMPORARY_ANNOTATION, withSharing } from '@robustmq/broker-common/internal';
 import { hasRole, RobustError, type TopicOverrides } from '@robustmq/core';
 import { topicOverrides } from '@robustmq/core/config';
-import { isInternal, KeptSegments, ORIGINAL_ANNOTATION, servicesOf } from '@robustmq/core/internal';
+import { hasAllOf, isInternal, KeptSegments, originalOf, servicesOf } from '@robustmq/core/internal';
 import type { SavedCounts, TopicRestore, TopicRestores } from '@robustmq/core/internal/snapshot';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
@@ -145,25 +145,27 @@ function previewRoutes(app: FastifyInstance, context: AdminContext): void {
       allow(request, 'alter');
       const [storage, snapshots] = [context.storage(), context.services.get(NodeSnapshots)];
       const { countSaved, keptTopics, newestFirst } = await import('@robustmq/core/internal/snapshot');
-      const found = new Map<string, DeletedTopicJson>();
-      const present = new Set(
-        [...storage.topics()].flatMap(({ id, annotations }) => [id, annotations?.[ORIGINAL_ANNOTATION]]),
-      );
+      const found: DeletedTopicJson[] = [];
+      const seen = new Set([...storage.topics()].map(({ id }) => id));
+      const originals = [...storage.topics()].flatMap((topic) => originalOf(topic) ?? []);
       const kept = await keptTopics(storage.environment.meta, context.clock.wall());
       const source = { ...storage.environment, cluster: snapshots.cluster };
       await snapshots.withStore(clientGoneSignal(reply, context.clock), async (store) => {
         for await (const { folder, manifest, topics } of newestFirst(store, source))
           for (const saved of topics) {
             const { id, name, overrides } = saved;
-            if (found.has(id) || present.has(id) || overrides.annotations?.[TEMPORARY_ANNOTATION] || isInternal(name))
-              continue;
+            if (seen.has(id) || overrides.annotations?.[TEMPORARY_ANNOTATION] || isInternal(name)) continue;
+            seen.add(id);
+            const isRestored = originals.some((original) => hasAllOf(original, saved));
+            originals.push(...[originalOf(overrides) ?? []].flat());
+            if (isRestored) continue;
             const counts = await countSaved(folder, saved, kept.has(id));
             const at = new Date(manifest.takenAt).toISOString();
-            found.set(id, { name, at, isReplaced: storage.topic(name) !== undefined, ...counts });
-            if (found.size >= MAX_DELETED) return;
+            found.push({ name, at, isReplaced: storage.topic(name) !== undefined, ...counts });
+            if (found.length >= MAX_DELETED) return;
           }
       });
-      return { topics: [...found.values()] };
+      return { topics: found };
     },
   );
 }
@@ -175,8 +177,9 @@ function erasing({ storage }: AdminContext): TopicExtension {
     async delete(name, request, next) {
       if (!parseSwitch('erase', request.query.erase)) return await next();
       allow(request, 'alter');
-      const erase = async () => await servicesOf(storage()).get(KeptSegments)?.erase(name);
-      if (storage().topic(name) === undefined && (await erase())) return undefined;
+      const { id } = storage().topic(name) ?? {};
+      const erase = async () => await servicesOf(storage()).get(KeptSegments)?.erase(name, id);
+      if (id === undefined && (await erase())) return undefined;
       const response = await next({ erase: true });
       await erase();
       return response;

@@ -1,0 +1,77 @@
+/** Which snapshot a restore without a time takes after several mistakes, and that thinning has spared it. */
+import { describe, expect, test } from 'vitest';
+import { applyRetention } from '../../../../core/src/shard/upkeep/retention.ts';
+import { DAY, MINUTE } from '../year/skipping-clock.ts';
+import { backedUp, KEYS } from './mistakes.ts';
+import { keysOf, ON_BUCKET } from './world.ts';
+
+const MORE = ['4', '5', '6', '7', '8'];
+const ALL = [...KEYS, ...MORE];
+
+const alter = (changes) => (world) => world.clock.run(world.storage().alterTopic('orders', changes));
+const trim = (offset) => (world) => world.clock.run(world.cluster.shard('orders', 0).shard.trim(offset));
+const expire = async ({ clock, cluster }) => {
+  await clock.advance(100);
+  await clock.run(applyRetention(cluster.shard('orders', 0).shard.log));
+};
+const snapshot = (world) => world.pass(3 * MINUTE);
+const write = (keys) => async (world) => {
+  for (const key of keys) await world.write('orders', key, 2000);
+};
+const remove = (world) => world.clock.run(world.storage().deleteTopic('orders'));
+const create = (world) => world.clock.run(world.storage().createTopic('orders'));
+const restore = (world) => world.backup.restoreTopic('orders');
+const restoreFirst = (world) => world.backup.restoreTopic('orders', { at: world.at });
+const grow = [write(MORE), snapshot];
+const [lower, putBack] = [alter({ retention: { ms: 30 } }), alter({ retention: { ms: 7 * DAY } })];
+const compact = [alter({ cleanup: 'compact', minDirtyRatio: 0 }), write(['first', 'last']), snapshot];
+
+const SEQUENCES = {
+  'a retention that is put back before the next snapshot': [[...grow, lower, expire, putBack], ALL],
+  'a size limit that is put back before the next snapshot': [
+    [...grow, alter({ retention: { bytes: 1 } }), expire, alter({ retention: { bytes: -1 } })],
+    ALL,
+  ],
+  'a lower retention, and a deletion to free the name': [[...grow, lower, expire, snapshot, remove], ALL],
+  'a deletion, a stray record and another deletion': [
+    [...grow, remove, create, write(['stray']), snapshot, remove],
+    ALL,
+  ],
+  'compaction on and off': [[...grow, ...compact, alter({ cleanup: 'delete' })], ALL],
+  'a harmless retention, and a trim': [[alter({ retention: { ms: 6 * DAY } }), snapshot, ...grow, trim(8)], ALL],
+  'a small trim, and a large one': [[trim(1), snapshot, ...grow, trim(8)], ALL.slice(1)],
+  'a trim of a compacted topic': [[alter({ cleanup: 'compact,delete' }), snapshot, ...grow, trim(8)], ALL],
+  'a restore from too early': [[...grow, remove, restoreFirst], ALL],
+  'a retention that was undone, and a small trim': [[lower, expire, snapshot, remove, restore, ...grow, trim(1)], ALL],
+  'a small trim, and a deletion': [[trim(1), snapshot, ...grow, remove], ALL.slice(1)],
+};
+
+describe.each([
+  ['on disks', { segment: { bytes: 1024 } }],
+  ['in a bucket', { ...ON_BUCKET, segment: { bytes: 1024 } }],
+])('%s', (_, overrides) => {
+  test.each(Object.keys(SEQUENCES))('records come back after %s, at once and two days later', async (name) => {
+    const [steps, expected] = SEQUENCES[name];
+    const world = await backedUp(overrides);
+    for (const step of steps) await step(world);
+    await world.backup.restoreTopic('orders', { as: 'at-once' });
+    await snapshot(world);
+    await world.wait(2 * DAY);
+    await world.backup.restoreTopic('orders', { as: 'later' });
+    expect([await keysOf(world, 'at-once'), await keysOf(world, 'later')]).toEqual([expected, expected]);
+  });
+});
+
+test('a restore says why it takes an older snapshot, and what the others have', async () => {
+  const world = await backedUp(ON_BUCKET);
+  for (const step of [...grow, remove, create, write(['stray']), snapshot, remove]) await step(world);
+  const { notes } = await world.backup.restoreTopic('orders');
+  expect(notes.join('\n')).toMatch(/^This is the last snapshot before it was deleted and created again\./);
+  expect(notes.join('\n')).toContain('Another snapshot, the newest (1 lost record): robust-server topic restore');
+});
+
+test('repeating a finished restore says so, also after the next snapshot', async () => {
+  const world = await backedUp(ON_BUCKET);
+  for (const step of [remove, restore, snapshot]) await step(world);
+  await expect(restore(world)).rejects.toThrow('is restored already');
+});
