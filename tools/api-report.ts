@@ -1,6 +1,6 @@
 // Reports the public types of every published package, one page each in docs/api/. `node tools/api-report.ts` compares
-// the pages with the build output, and `--write` updates them. test/packed/api-report.long.test.ts also compares them,
-// so that a breaking change is always deliberate. See docs/reference/versioning.md.
+// the pages with the build output, and `--write` updates them. test/release/packed/api-report.long.test.ts also
+// compares them, so that a breaking change is always deliberate. See docs/reference/versioning.md.
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -14,7 +14,7 @@ import { openRaftMeta } from '@robustmq/meta';
 import { startNode } from '@robustmq/server';
 import { openEngine } from '../../core/test/cluster/nodes.ts';
 import { openNode } from '../../core/test/storage/harness.ts';
-import { configIn } from '../../server/test/node-fixture.ts';
+import { configIn } from '../../server/test/support/node-fixture.ts';
 import { freePort } from '../../test/support/free-port.ts';
 import { until } from '../../test/support/wait.ts';
 import { memberOptions } from './meta-member.ts';

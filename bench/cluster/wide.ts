@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '@robustmq/core/testing';
-import { Disks } from '../../test/chaos/disks.ts';
+import { Disks } from '../../test/faults/chaos/disks.ts';
 import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
 import { Fields } from '../../test/support/kafka-fields.ts';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { java } from '../../test/rocketmq-clients/scenarios.ts';
+import { java } from '../../test/clients/rocketmq-clients/scenarios.ts';
 import { prepare } from '../../test/support/remoting-wire.ts';
 import type { RocketPorts } from '../../test/support/servers/apache-rocketmq.ts';
 import { javaLoad } from './java-load.ts';

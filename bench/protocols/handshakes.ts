@@ -27,7 +27,7 @@ const { values } = parseArgs({
   },
 });
 const connections = Number(values.connections);
-const ca = await readFile(join(import.meta.dirname, '../../test/certificates/authority.pem'));
+const ca = await readFile(join(import.meta.dirname, '../../test/support/certificates/authority.pem'));
 const PAUSE_MS = 10;
 const QUIET_MS = 3000;
 

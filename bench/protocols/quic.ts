@@ -8,7 +8,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { GO_CLIENT, pem, QUIC_LISTENER, runGo, useQuicLibrary } from '../../test/quic/quic-client.ts';
+import { GO_CLIENT, pem, QUIC_LISTENER, runGo, useQuicLibrary } from '../../test/clients/quic/quic-client.ts';
 import { TLS } from '../../test/support/dial.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
 

@@ -9,8 +9,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Pace, systemClock } from '@robustmq/core';
 import { PAGES } from '../../server/dashboard/pages.ts';
-import { startBusyNode } from '../../test/dashboard/busy-node.ts';
-import { startChromium } from '../../test/dashboard/chromium.ts';
+import { startBusyNode } from '../../test/clients/dashboard/busy-node.ts';
+import { startChromium } from '../../test/clients/dashboard/chromium.ts';
 import { freePort } from '../../test/support/free-port.ts';
 
 const { values: flags } = parseArgs({

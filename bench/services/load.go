@@ -1,5 +1,5 @@
 // Small franz-go producers and consumers on an existing topic. Prints "measuring" after the warm-up, and then one line
-// of JSON. services.ts builds it with the modules of test/kafka-clients/go.
+// of JSON. services.ts builds it with the modules of test/clients/kafka-clients/go.
 package main
 
 import (

@@ -48,7 +48,7 @@ await using stack = new AsyncDisposableStack();
 const { path: folder } = stack.use(await mkdtempDisposable(join(tmpdir(), 'robust-bench-')));
 const program = join(folder, 'load');
 execFileSync('go', ['build', '-o', program, join(import.meta.dirname, 'load.go')], {
-  cwd: join(import.meta.dirname, '../../test/kafka-clients/go'),
+  cwd: join(import.meta.dirname, '../../test/clients/kafka-clients/go'),
   env: { ...process.env, GOTOOLCHAIN: 'auto' },
 });
 console.log(await machineFacts(folder));

@@ -1,7 +1,7 @@
 import { paginateListObjectsV2, S3Client } from '@aws-sdk/client-s3';
+import { PythonClients, type TableAddress } from '../../test/clients/tables/python-clients.ts';
 import type { S3Server } from '../../test/support/servers/s3-server.ts';
 import { until } from '../../test/support/wait.ts';
-import { PythonClients, type TableAddress } from '../../test/tables/python-clients.ts';
 import { TABLE_TOPICS } from './nodes.ts';
 import type { Written } from './sequence.ts';
 import type { Tally } from './tally.ts';

@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs, promisify } from 'node:util';
 import { encodeBatch } from '@robustmq/core';
-import { connectKafka } from '../../test/access/kafka-client.ts';
+import { connectKafka } from '../../test/clients/access/kafka-client.ts';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { BIN, ServerProcess } from '../../test/support/server-process.ts';
 import { startMinio } from '../../test/support/servers/s3-server.ts';

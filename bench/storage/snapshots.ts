@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { encodeBatch, Pace, silentLogger, systemClock } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
-import { command, configIn } from '../../server/test/node-fixture.ts';
+import { command, configIn } from '../../server/test/support/node-fixture.ts';
 import { machineFacts } from '../support/machine.ts';
 
 const BATCH_BYTES = 16 * 1024;

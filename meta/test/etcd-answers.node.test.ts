@@ -79,7 +79,7 @@ test('the host name of an unresponsive member is soon resolved again', async () 
 });
 
 test("a certificate that does not match the endpoint's IP address is rejected", async () => {
-  const pem = (name) => fileURLToPath(new URL(`../../test/certificates/${name}.pem`, import.meta.url));
+  const pem = (name) => fileURLToPath(new URL(`../../test/support/certificates/${name}.pem`, import.meta.url));
   const own = { cert: readFileSync(pem('no-ip')), key: readFileSync(pem('no-ip-key')) };
   const server = createTlsServer(own).listen(0, '127.0.0.1');
   await once(server, 'listening');

@@ -10,7 +10,8 @@ import { encodeHello, VERSIONS } from '../src/hello.ts';
 import { bytes, LinkedNodes, text } from './cluster.ts';
 
 const MiB = 1024 * 1024;
-const pem = (name) => readFileSync(fileURLToPath(new URL(`../../test/certificates/${name}.pem`, import.meta.url)));
+const pem = (name) =>
+  readFileSync(fileURLToPath(new URL(`../../test/support/certificates/${name}.pem`, import.meta.url)));
 const tls = (name, authority = 'authority') => ({ cert: pem(name), key: pem(`${name}-key`), ca: pem(authority) });
 
 let nodes = new LinkedNodes();

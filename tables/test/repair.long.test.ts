@@ -1,4 +1,6 @@
-/** test/tables/readers/upgraded.test.ts repairs the tables of real releases, and checks them with real readers. */
+/**
+ * test/clients/tables/readers/upgraded.test.ts repairs the tables of real releases, and checks them with real readers.
+ */
 import { StorageError, sleep } from '@robustmq/core';
 import { nodeCodec, readUsedFeatures } from '@robustmq/core/internal';
 import avro from 'avsc';

@@ -10,7 +10,7 @@ import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { Producer as RocketProducer, SimpleConsumer } from 'rocketmq-client-nodejs';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { ServerProcess } from './support/server-process.ts';
+import { ServerProcess } from '../support/server-process.ts';
 
 const data = await mkdtemp(join(tmpdir(), 'robust-first-start-'));
 let server: ServerProcess;

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { SeededRandom } from '@robustmq/core/testing';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
+import { ClusterNodes } from '../support/cluster-nodes.ts';
+import { KafkaWire } from '../support/kafka-wire.ts';
+import { until } from '../support/wait.ts';
 import { AmqpLoad } from './crash/amqp.ts';
 import { RocketLoad } from './crash/rocketmq.ts';
-import { ClusterNodes } from './support/cluster-nodes.ts';
-import { KafkaWire } from './support/kafka-wire.ts';
-import { until } from './support/wait.ts';
 
 const SHARDS = 24;
 

@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import kafkajs from 'kafkajs';
 import { expect, onTestFinished, test } from 'vitest';
-import { formatRecord } from '../brokers/kafka/test/offsets-topic/decode.ts';
-import { connectKafka } from './access/kafka-client.ts';
-import { ClusterNodes } from './support/cluster-nodes.ts';
-import { until } from './support/wait.ts';
+import { formatRecord } from '../../brokers/kafka/test/offsets-topic/decode.ts';
+import { connectKafka } from '../clients/access/kafka-client.ts';
+import { ClusterNodes } from '../support/cluster-nodes.ts';
+import { until } from '../support/wait.ts';
 
 const GROUPS = Array.from({ length: 24 }, (_, i) => `group-${i}`);
 const commitsAt = (offset: number): string[] => GROUPS.map((group) => `${group} orders-0 at ${offset}`);

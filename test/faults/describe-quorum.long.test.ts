@@ -2,11 +2,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { ERRORS } from '../brokers/kafka/src/error-codes.ts';
-import { decodeResponse } from '../brokers/kafka/test/support/core-client.ts';
-import { RawClient } from '../brokers/kafka/test/support/raw-client.ts';
-import { ClusterNodes } from './support/cluster-nodes.ts';
-import { eventually } from './support/wait.ts';
+import { ERRORS } from '../../brokers/kafka/src/error-codes.ts';
+import { decodeResponse } from '../../brokers/kafka/test/support/core-client.ts';
+import { RawClient } from '../../brokers/kafka/test/support/raw-client.ts';
+import { ClusterNodes } from '../support/cluster-nodes.ts';
+import { eventually } from '../support/wait.ts';
 
 test("DescribeQuorum follows Meta's leader, a dead voter and the loss of the majority", async () => {
   const folder = await mkdtemp(join(tmpdir(), 'robust-quorum-'));

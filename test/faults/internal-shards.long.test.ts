@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { InternalState, internalShards } from './support/internal-state.ts';
-import { BIN, ServerProcess } from './support/server-process.ts';
+import { InternalState, internalShards } from '../support/internal-state.ts';
+import { BIN, ServerProcess } from '../support/server-process.ts';
 
 const cli = (...args: string[]) => promisify(execFile)(BIN, args);
 

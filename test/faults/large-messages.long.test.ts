@@ -5,9 +5,9 @@ import { systemClock, systemRandom } from '@robustmq/core';
 import { Kafka, logLevel } from 'kafkajs';
 import { connectAsync } from 'mqtt';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Bucket } from '../engines/objects/test/support/bucket.ts';
-import { HttpStore } from '../engines/s3/test/support/http-store.ts';
-import { ServerProcess } from './support/server-process.ts';
+import { Bucket } from '../../engines/objects/test/support/bucket.ts';
+import { HttpStore } from '../../engines/s3/test/support/http-store.ts';
+import { ServerProcess } from '../support/server-process.ts';
 
 /** A common value for `max.message.bytes`. */
 const LIMIT = 10 * 1024 * 1024;

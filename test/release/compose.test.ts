@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 
 test.each(['compose.yaml', 'compose.cluster.yaml'])('%s restarts a failed node, and gives it 28 s to stop', (file) => {
-  const { services } = parse(readFileSync(join(import.meta.dirname, '../docker', file), 'utf8'), { merge: true });
+  const { services } = parse(readFileSync(join(import.meta.dirname, '../../docker', file), 'utf8'), { merge: true });
   const nodes = Object.values(services).filter(({ image, entrypoint }) => image.includes('/server:') && !entrypoint);
   expect(nodes).not.toEqual([]);
   for (const node of nodes) {

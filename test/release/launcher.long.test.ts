@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } fr
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { ROOT } from '../tools/docs/docs.ts';
+import { ROOT } from '../../tools/docs/docs.ts';
 
 /** Creates a clone or an installed package whose server is this program. */
 function stage(root: string, kind: 'clone' | 'package', program = 'console.log("runs");'): void {

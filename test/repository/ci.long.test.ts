@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
-import { UNAVAILABLE } from './chaos/namespaces.ts';
+import { UNAVAILABLE } from '../faults/chaos/namespaces.ts';
 
-const ROOT = join(import.meta.dirname, '..');
+const ROOT = join(import.meta.dirname, '../..');
 
 test.each([
   ['runs', {}, 0, /2 passed, 0 failed\n$/],

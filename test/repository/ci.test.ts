@@ -1,12 +1,12 @@
 import { existsSync, globSync, readFileSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { installCommand } from '../tools/install/install.ts';
-import { ISOLATED } from '../tools/suites/isolated.ts';
-import { SUITES } from '../tools/suites/parts.ts';
-import { ALL, CI, FIRST, nameOf, type Step } from '../tools/suites/plans.ts';
-import { schedule, shardOf } from '../tools/suites/schedule.ts';
-import { tally } from '../tools/suites/tally.ts';
+import { installCommand } from '../../tools/install/install.ts';
+import { ISOLATED } from '../../tools/suites/isolated.ts';
+import { SUITES } from '../../tools/suites/parts.ts';
+import { ALL, CI, FIRST, nameOf, type Step } from '../../tools/suites/plans.ts';
+import { schedule, shardOf } from '../../tools/suites/schedule.ts';
+import { tally } from '../../tools/suites/tally.ts';
 
 test('test:all runs every suite', () => {
   const exceptions = [

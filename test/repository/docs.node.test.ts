@@ -6,8 +6,8 @@ import { silentLogger } from '@robustmq/core';
 import { CORE_SCHEMA, loadConfig } from '@robustmq/core/config';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, startNode } from '@robustmq/server';
 import { describe, expect, test } from 'vitest';
-import { allErrors } from '../server/src/features/registry.ts';
-import { codesInSource, filesBelow, metricNamesInSource, metricsInSource, pages, ROOT } from '../tools/docs/docs.ts';
+import { allErrors } from '../../server/src/features/registry.ts';
+import { codesInSource, filesBelow, metricNamesInSource, metricsInSource, pages, ROOT } from '../../tools/docs/docs.ts';
 
 describe('the generated pages match the output of `npm run docs`:', async () => {
   for (const { path, text } of await pages())

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 
-const PAGE = new URL('../docs/reference/guarantees.md', import.meta.url);
+const PAGE = new URL('../../docs/reference/guarantees.md', import.meta.url);
 const text = readFileSync(PAGE, 'utf8');
 const [header, , ...rows] = [...text.matchAll(/^\|(.+)\|$/gm)].map(([, row]) => row.split('|'));
 const links = [...text.matchAll(/^\[(.+?)\]: (\S+\.ts) "(.+)"$/gm)];

@@ -5,11 +5,11 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import * as cluster from '../core/test/sim/cluster/mutants.ts';
-import * as core from '../core/test/sim/mutants.ts';
-import * as journal from '../engines/journal/test/sim/mutants.ts';
-import * as objects from '../engines/objects/test/mutants/mutants.ts';
-import * as meta from '../meta/test/raft/sim/mutants.ts';
+import * as cluster from '../../core/test/sim/cluster/mutants.ts';
+import * as core from '../../core/test/sim/mutants.ts';
+import * as journal from '../../engines/journal/test/sim/mutants.ts';
+import * as objects from '../../engines/objects/test/mutants/mutants.ts';
+import * as meta from '../../meta/test/raft/sim/mutants.ts';
 
 const BY_PACKAGE = { core: { ...core, ...cluster }, 'engines/journal': journal, 'engines/objects': objects, meta };
 
@@ -18,7 +18,7 @@ test.each(Object.entries(BY_PACKAGE))(
   (folder, lists) => {
     const changes = Object.values(lists).flatMap((mutants) => mutants.flatMap((mutant) => mutant.changes));
     const occurrences = ({ file, from }) =>
-      readFileSync(join(import.meta.dirname, '..', folder, 'src', file), 'utf8').split(from).length - 1;
+      readFileSync(join(import.meta.dirname, '../..', folder, 'src', file), 'utf8').split(from).length - 1;
     expect(changes.length).toBeGreaterThan(0);
     expect(changes.filter((change) => occurrences(change) !== 1)).toEqual([]);
   },

@@ -1,12 +1,15 @@
-/** Runs the README's examples in a folder that looks like a clone. tables/manual.test.ts runs the one with DuckDB. */
+/**
+ * Runs the README's examples in a folder that looks like a clone. ../clients/tables/manual.test.ts runs the one with
+ * DuckDB.
+ */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { codeBlocksOf } from './support/manual-section.ts';
-import { ServerProcess } from './support/server-process.ts';
+import { codeBlocksOf } from '../support/manual-section.ts';
+import { ServerProcess } from '../support/server-process.ts';
 
 const blocksOf = (heading: string) => codeBlocksOf('../README.md', heading).map(({ text }) => text);
 const [rules, move] = blocksOf('Choose an engine for each topic');
@@ -17,7 +20,7 @@ let cwd: string;
 let server: ServerProcess;
 beforeAll(async () => {
   cwd = mkdtempSync(join(tmpdir(), 'robust-readme-'));
-  for (const name of ['bin', 'node_modules']) symlinkSync(join(import.meta.dirname, '..', name), join(cwd, name));
+  for (const name of ['bin', 'node_modules']) symlinkSync(join(import.meta.dirname, '../..', name), join(cwd, name));
   writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }');
   writeFileSync(join(cwd, 'robust.yaml'), rules + instance);
   writeFileSync(join(cwd, 'tiers.yaml'), tiers);

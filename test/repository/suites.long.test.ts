@@ -1,10 +1,10 @@
 import { existsSync, globSync, readFileSync } from 'node:fs';
 import { dirname, join, matchesGlob } from 'node:path';
 import { expect, test } from 'vitest';
-import { filesOf, inputsAmong } from '../tools/suites/inputs.ts';
-import { SUITES } from '../tools/suites/parts.ts';
-import { ALL, CI, nameOf, type Step } from '../tools/suites/plans.ts';
-import config from '../vitest.config.ts';
+import { filesOf, inputsAmong } from '../../tools/suites/inputs.ts';
+import { SUITES } from '../../tools/suites/parts.ts';
+import { ALL, CI, nameOf, type Step } from '../../tools/suites/plans.ts';
+import config from '../../vitest.config.ts';
 
 const IGNORED = ['**/node_modules', '**/dist', 'built', 'packed', 'data', 'test/released/*/**/test'];
 
@@ -52,7 +52,7 @@ test("a step's inputs exist, and include the test code that it loads and the pag
 test('a change selects the steps that depend on it', () => {
   const selectedBy = (path) => ALL.filter((step) => inputsAmong([path], step).length > 0).map(nameOf);
   expect(selectedBy('CHANGELOG.md')).toEqual(['quick', 'suites']);
-  expect(selectedBy('test/qpid/any.java')).toEqual(['quick', 'suites', 'qpid']);
+  expect(selectedBy('test/clients/qpid/any.java')).toEqual(['quick', 'suites', 'qpid']);
   for (const path of ['package-lock.json', 'test/support/wait.ts', 'a-new-package/src/index.ts'])
     expect(selectedBy(path)).toEqual(ALL.map(nameOf));
   expect(selectedBy('core/src/engine.ts')).toEqual(ALL.map(nameOf).filter((name) => name !== 'raft-core'));

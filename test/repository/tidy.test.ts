@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, normalize } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { packageFolders, ROOT, sources } from '../tools/docs/docs.ts';
+import { packageFolders, ROOT, sources } from '../../tools/docs/docs.ts';
 
 /** Project rules that a linter can't enforce. */
 
@@ -15,7 +15,7 @@ const MAY_USE_REAL_CLOCK = [
 
 const IGNORED = new Set(['node_modules', 'dist', 'built', '.git', 'data', '.cache']);
 /** Skipped, because this file contains the patterns that it forbids. */
-const SELF = 'test/tidy.test.ts';
+const SELF = 'test/repository/tidy.test.ts';
 /** Frozen copies of files written by released versions. */
 const FROZEN = /^test\/released\/[0-9a-f]{7,}\//;
 

@@ -1,4 +1,4 @@
-import { connectKafka } from '../access/kafka-client.ts';
+import { connectKafka } from '../clients/access/kafka-client.ts';
 
 /** Commits an offset in shard 0 of a topic for each group, which creates groups without members. */
 export async function commitOffsets(port: number, topic: string, offsets: Record<string, number>): Promise<void> {

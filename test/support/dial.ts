@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 
-const pem = (name: string): string => join(import.meta.dirname, `../certificates/${name}.pem`);
+const pem = (name: string): string => join(import.meta.dirname, `certificates/${name}.pem`);
 
 /** TLS settings for a listener. */
 export const TLS = { certificate: pem('server'), key: pem('server-key') };

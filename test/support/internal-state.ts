@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
-import { connectKafka } from '../access/kafka-client.ts';
+import { connectKafka } from '../clients/access/kafka-client.ts';
 import { CODES, RemotingWire } from './remoting-wire.ts';
 import type { Ports } from './server-process.ts';
 import { until } from './wait.ts';

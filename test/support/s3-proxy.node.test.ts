@@ -1,7 +1,7 @@
 import { createServer, type Server } from 'node:http';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { type S3Moment, type S3Proxy, s3Proxy } from './support/servers/s3-proxy.ts';
-import type { S3Request } from './support/servers/s3-request.ts';
+import { type S3Moment, type S3Proxy, s3Proxy } from './servers/s3-proxy.ts';
+import type { S3Request } from './servers/s3-request.ts';
 
 /** The mock server returns this ten-byte object for every key, and records the requests. */
 const BODY = Buffer.from('0123456789');

@@ -1,5 +1,5 @@
 // Generates the parts of docs/ that derive from the source: error codes, metrics, settings, features and figures.
-// `npm run docs` writes them, and test/docs.node.test.ts checks that they are current.
+// `npm run docs` writes them, and test/repository/docs.node.test.ts checks that they are current.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { STORAGE_CODES } from '@robustmq/core';

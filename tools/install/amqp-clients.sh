@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Brings the AMQP clients of test/amqp-clients by the package managers of their languages, and builds the program in Java, into .cache/amqp-clients. With
+# Brings the AMQP clients of test/clients/amqp-clients by the package managers of their languages, and builds the program in Java, into .cache/amqp-clients. With
 # AMQP=rabbitmq that broker, too. Does what is new alone.
 set -euo pipefail
 
 cd "$(dirname "$0")/../.."
-programs=$PWD/test/amqp-clients
+programs=$PWD/test/clients/amqp-clients
 built=$PWD/.cache/amqp-clients
 mkdir -p "$built"
 [ "${AMQP:-}" != rabbitmq ] || tools/install/rabbitmq.sh

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Builds the integration tests of AMQP clients for Go, as test/amqp-suites/go.mod names them, into .cache/amqp-suites. With AMQP=rabbitmq it brings that broker, too.
+# Builds the integration tests of AMQP clients for Go, as test/clients/amqp-suites/go.mod names them, into .cache/amqp-suites. With AMQP=rabbitmq it brings that broker, too.
 # Does nothing when they are there.
 set -euo pipefail
 
 here=$(cd "$(dirname "$0")" && pwd)
-cd "$here/../../test/amqp-suites"
+cd "$here/../../test/clients/amqp-suites"
 built=$here/../../.cache/amqp-suites
 [ "${AMQP:-}" != rabbitmq ] || "$here/rabbitmq.sh"
 cat go.sum "$here/amqp-suites.sh" | cmp -s - "$built/sources" && exit 0

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Brings the Kafka clients of test/kafka-clients by the package managers of their languages, and builds the programs that use them, into .cache/kafka-clients.
+# Brings the Kafka clients of test/clients/kafka-clients by the package managers of their languages, and builds the programs that use them, into .cache/kafka-clients.
 # Does what is new alone.
 set -euo pipefail
 
@@ -9,7 +9,7 @@ tools/install/kafka.sh
 tools/install/kafka.sh streams-connect
 tools/install/kafka-python.sh
 
-programs=$PWD/test/kafka-clients
+programs=$PWD/test/clients/kafka-clients
 built=$PWD/.cache/kafka-clients
 mkdir -p "$built"
 

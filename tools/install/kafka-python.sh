@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Installs the Python clients of test/kafka-clients into .cache/kafka-clients/python, unless they are up to date.
+# Installs the Python clients of test/clients/kafka-clients into .cache/kafka-clients/python, unless they are up to date.
 set -euo pipefail
 
 cd "$(dirname "$0")/../.."
-requirements=test/kafka-clients/python/requirements.txt
+requirements=test/clients/kafka-clients/python/requirements.txt
 venv=$PWD/.cache/kafka-clients/python
 ! cmp -s "$requirements" "$venv/requirements.txt" || exit 0
 

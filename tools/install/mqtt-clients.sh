@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Brings the MQTT clients of test/mqtt-clients by the package managers of their languages, mosquitto and Node-RED, and builds the program in Go, into
+# Brings the MQTT clients of test/clients/mqtt-clients by the package managers of their languages, mosquitto and Node-RED, and builds the program in Go, into
 # .cache/mqtt-clients. Does what is new alone.
 set -euo pipefail
 
 cd "$(dirname "$0")/../.."
-programs=$PWD/test/mqtt-clients
+programs=$PWD/test/clients/mqtt-clients
 built=$PWD/.cache/mqtt-clients
 node_red=node-red@5.0.7
 mkdir -p "$built"

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Builds the functional tests of Eclipse Paho's MQTT client for Go, as test/paho-go/go.mod names it, into .cache/paho-go. Does nothing when they are there.
+# Builds the functional tests of Eclipse Paho's MQTT client for Go, as test/clients/paho-go/go.mod names it, into .cache/paho-go. Does nothing when they are there.
 set -euo pipefail
 
-cd "$(dirname "$0")/../../test/paho-go"
+cd "$(dirname "$0")/../../test/clients/paho-go"
 built=$PWD/../../.cache/paho-go
 module=github.com/eclipse/paho.mqtt.golang
 cmp -s go.sum "$built/go.sum" && exit 0

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Installs Qpid Proton and Qpid JMS into .cache/qpid, and builds the Java program of test/qpid.
+# Installs Qpid Proton and Qpid JMS into .cache/qpid, and builds the Java program of test/clients/qpid.
 set -euo pipefail
 
 cd "$(dirname "$0")/../.."
-programs=$PWD/test/qpid
+programs=$PWD/test/clients/qpid
 built=$PWD/.cache/qpid
 
 packages=()

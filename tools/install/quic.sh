@@ -15,11 +15,11 @@ for part in "$@"; do
       ;;
     go)
       command -v go >/dev/null || tools/install/apt-install.sh "Go 1.25 or newer" golang-go ca-certificates
-      GOTOOLCHAIN=auto go build -C test/quic/go -mod=readonly -buildvcs=false -o "$built/go-client"
+      GOTOOLCHAIN=auto go build -C test/clients/quic/go -mod=readonly -buildvcs=false -o "$built/go-client"
       ;;
     flowsdk)
       command -v cargo >/dev/null || tools/install/apt-install.sh Rust cargo
-      cargo build --quiet --manifest-path test/quic/flowsdk/Cargo.toml --target-dir "$built/target"
+      cargo build --quiet --manifest-path test/clients/quic/flowsdk/Cargo.toml --target-dir "$built/target"
       ;;
     *)
       echo "Unknown part: $part" >&2

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Builds the tests of rabbit-hole, in the version that test/rabbit-hole/go.mod names, into .cache/rabbit-hole-suite.
+# Builds the tests of rabbit-hole, in the version that test/clients/rabbit-hole/go.mod names, into .cache/rabbit-hole-suite.
 # Does nothing when they are there.
 set -euo pipefail
 
 here=$(cd "$(dirname "$0")" && pwd)
-cd "$here/../../test/rabbit-hole"
+cd "$here/../../test/clients/rabbit-hole"
 built=$here/../../.cache/rabbit-hole-suite
 cat go.sum "$here/rabbit-hole-suite.sh" | cmp -s - "$built/sources" && exit 0
 

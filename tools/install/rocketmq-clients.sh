@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Brings the RocketMQ clients of test/rocketmq-clients by the package managers of their languages, and builds the programs, into .cache/rocketmq-clients. With
+# Brings the RocketMQ clients of test/clients/rocketmq-clients by the package managers of their languages, and builds the programs, into .cache/rocketmq-clients. With
 # ROCKETMQ=apache that broker, too. Does what is new alone.
 set -euo pipefail
 
 cd "$(dirname "$0")/../.."
-programs=$PWD/test/rocketmq-clients
+programs=$PWD/test/clients/rocketmq-clients
 built=$PWD/.cache/rocketmq-clients
 mkdir -p "$built"
 [ "${ROCKETMQ:-}" != apache ] || tools/install/rocketmq-apache.sh

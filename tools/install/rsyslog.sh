@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Brings rsyslog for test/applications. It is only unpacked, into .cache/rsyslog: installed, it would become the machine's logger.
+# Brings rsyslog for test/clients/applications. It is only unpacked, into .cache/rsyslog: installed, it would become the machine's logger.
 set -euo pipefail
 
 cd "$(dirname "$0")/../.."

@@ -5,12 +5,12 @@
 set -euo pipefail
 
 cd "$(dirname "$0")/../.."
-requirements=test/tables/python/requirements.txt
+requirements=test/clients/tables/python/requirements.txt
 home=$PWD/.cache/table-readers
 spark=4.1.1
 iceberg=1.12.0
 if [ "${1:-}" = more ]; then
-  requirements=test/tables/python/more-requirements.txt
+  requirements=test/clients/tables/python/more-requirements.txt
   home=$PWD/.cache/more-table-readers
 fi
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds Telegraf for test/applications, with only the plug-ins that it uses there, into .cache/telegraf. Does nothing when it is there.
+# Builds Telegraf for test/clients/applications, with only the plug-ins that it uses there, into .cache/telegraf. Does nothing when it is there.
 set -euo pipefail
 
 cd "$(dirname "$0")/../.."

@@ -9,7 +9,7 @@ export const ROOT: string = join(import.meta.dirname, '../..');
 /** Only the steps that depend on every file read these. The definition of a step is part of its hash by itself. */
 const BOOKKEEPING = /^(CHANGELOG\.md|tools\/suites\/((parts|plans|long-in-ci)\.ts|times\.json))$/;
 /** A test that shares its folder with those of other steps. */
-const SHARED_FOLDER_TEST = /^(?!examples\/|.*\/template)(.+\/test\/.+|test\/[^/]+)\.test\.ts$/;
+const SHARED_FOLDER_TEST = /^(?!examples\/|.*\/template)(.+\/test\/.+|test\/(?!released\/)[^/]+\/[^/]+)\.test\.ts$/;
 
 const LISTED: readonly string[] = [...new Set(ALL.flatMap((step) => inputsOf(step) ?? []))];
 

@@ -8,5 +8,5 @@ export const ISOLATED: readonly string[] = [
   'brokers/amqp/test/queue/held.long.test.ts',
   'brokers/kafka/test/mutate/mutate.long.test.ts',
   'core/test/batch/codec/codec.long.test.ts',
-  'server/test/{cost-forecast,pace,slow-metrics}.long.test.ts',
+  'server/test/{features/cost/cost-forecast,node/pace,metrics/slow-metrics}.long.test.ts',
 ];

@@ -42,15 +42,15 @@ const CONFORMANCE_INPUTS: Readonly<Record<string, readonly string[]>> = {
   'journal-tcp': STORAGE,
   'journal-broker': STORAGE,
 };
-const NODE_ON_STORES = [...NODE, 'bench', 'test/native', 'test/crash'];
+const NODE_ON_STORES = [...NODE, 'bench', 'test/faults/native', 'test/faults/crash'];
 const CLOCK_AND_SNAPSHOTS = ['engines/objects', 'server'];
-const HDFS_FILES = 'test/native/hdfs*.test.ts';
+const HDFS_FILES = 'test/faults/native/hdfs*.test.ts';
 
 /** The steps of CI. They use the default seed, so that a commit passes or fails only because of its own changes. */
 export const CI: readonly Step[] = [
   { suite: 'quick', maySkip: true, alone: true, minutes: 16 },
   { suite: 'long', files: LONG_IN_CI, except: TOO_SLOW_FOR_CI, alone: true, minutes: 30 },
-  { suite: 'long', label: 'access-table', files: ['test/access/*.long.test.ts'], alone: true, minutes: 16 },
+  { suite: 'long', label: 'access-table', files: ['test/clients/access/*.long.test.ts'], alone: true, minutes: 16 },
   conformance('local-file'),
   conformance('journal'),
   { suite: 'released', alone: true, minutes: 16 },
@@ -59,8 +59,13 @@ export const CI: readonly Step[] = [
   { suite: 'paho-go', minutes: 16 },
   { suite: 'rocketmq-clients', flags: ['-t', '^node-'], needs: [], maySkip: true, minutes: 18 },
   { suite: 'amqp-suites', minutes: 16 },
-  { suite: 'kafka-clients', files: ['test/kafka-clients/{java,kcat,go}.test.ts'], minutes: 24 },
-  { suite: 'tables', files: ['test/tables/{schemas,spark-scripts}.test.ts'], needs: ['table-readers'], minutes: 20 },
+  { suite: 'kafka-clients', files: ['test/clients/kafka-clients/{java,kcat,go}.test.ts'], minutes: 24 },
+  {
+    suite: 'tables',
+    files: ['test/clients/tables/{schemas,spark-scripts}.test.ts'],
+    needs: ['table-readers'],
+    minutes: 20,
+  },
   { suite: 's3-archive', maySkip: true, minutes: 16 },
 ];
 
@@ -74,12 +79,20 @@ export const ALL: readonly Step[] = [
   long('journal', 'engines/journal', [...NODE, 'conformance']),
   long('objects', 'engines/{objects,s3,azure,hdfs}', ['engines', 'brokers/common', 'conformance', 'docs']),
   long('common', 'brokers/common', ['brokers/common', 'docs']),
-  long('kafka', 'brokers/kafka', [...NODE, 'test/access', 'test/differential']),
+  long('kafka', 'brokers/kafka', [...NODE, 'test/clients/access', 'test/clients/differential']),
   long('mqtt', 'brokers/mqtt', NODE),
   long('amqp', 'brokers/amqp', ['brokers/common', 'brokers/amqp', ...CLOCK_AND_SNAPSHOTS]),
   long('rocketmq', 'brokers/rocketmq', ['brokers/common', 'brokers/rocketmq', ...CLOCK_AND_SNAPSHOTS]),
   long('tables', 'tables', ['brokers/common', 'engines/memory', 'tables']),
-  long('server', 'server', [...PRODUCT, 'docs', 'docker', 'test/access', 'test/crash', 'test/mirror', 'test/released']),
+  long('server', 'server', [
+    ...PRODUCT,
+    'docs',
+    'docker',
+    'test/clients/access',
+    'test/faults/crash',
+    'test/clients/mirror',
+    'test/released',
+  ]),
   long('suite', '{conformance,create-robust-engine}', [...PRODUCT, 'docs']),
   {
     ...long('product', '', [
@@ -88,10 +101,10 @@ export const ALL: readonly Step[] = [
       'docker',
       'bench',
       '.github',
-      'test/access',
-      'test/chaos',
-      'test/crash',
-      'test/packed',
+      'test/clients/access',
+      'test/faults/chaos',
+      'test/faults/crash',
+      'test/release/packed',
     ]),
     files: ['{test,bench}/**/*.long.test.ts'],
     except: [SUITES_TEST],
@@ -104,14 +117,17 @@ export const ALL: readonly Step[] = [
   native('azure', ['engines/azure/test/native/*.test.ts'], PACKAGES.azure, ['azurite']),
   native('etcd', ['meta/test/native/*.test.ts'], ['meta', 'proto'], ['commands etcd']),
   native('hdfs', ['engines/hdfs/test/native/*.test.ts', HDFS_FILES], [...NODE_ON_STORES, ...PACKAGES.hdfs]),
-  { ...native('nodes', ['test/native/*.test.ts'], [...NODE_ON_STORES, ...PRODUCT, 'docs']), except: [HDFS_FILES] },
+  {
+    ...native('nodes', ['test/faults/native/*.test.ts'], [...NODE_ON_STORES, ...PRODUCT, 'docs']),
+    except: [HDFS_FILES],
+  },
   { suite: 'packed', minutes: 80 },
   { suite: 'year', minutes: 45 },
   { suite: 'installs', minutes: 40 },
   // A quick run is enough here, because `native` runs all conformance checks on the same engines and servers.
   {
     suite: 'containers',
-    files: ['{engines/*/,}test/containers/*.test.ts'],
+    files: ['{engines/*/test,test/release}/containers/*.test.ts'],
     minutes: 30,
     env: { ROBUST_CONFORMANCE_QUICK: 'all' },
   },

@@ -12,7 +12,7 @@ import { AmqpBroker } from '../src/broker.ts';
 import { HEADER, SETTINGS } from './v091/peer.ts';
 import { ScriptedHost } from './v091/scripted-host.ts';
 
-const pem = (name) => fileURLToPath(new URL(`../../../test/certificates/${name}.pem`, import.meta.url));
+const pem = (name) => fileURLToPath(new URL(`../../../test/support/certificates/${name}.pem`, import.meta.url));
 
 /** Starts the broker over a scripted virtual host, with the user alice. */
 async function start(anonymous = 'refused', listener = {}) {

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { watchTlsFiles } from '../src/net/tls-files.ts';
 
 test('a warning is logged once a day when a certificate is about to expire or has expired', () => {
-  const certificate = join(import.meta.dirname, '../../../test/certificates/server.pem');
+  const certificate = join(import.meta.dirname, '../../../test/support/certificates/server.pem');
   const end = Date.parse(new X509Certificate(readFileSync(certificate)).validTo);
   const [timers, warnings] = [[], []];
   const clock = { timer: (_ms, run) => timers.push(run) };

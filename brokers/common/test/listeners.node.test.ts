@@ -15,7 +15,7 @@ import { WebSocket } from 'ws';
 import { freePort } from '../../../test/support/free-port.ts';
 import { openListeners } from '../src/index.ts';
 
-const pem = (name) => fileURLToPath(new URL(`../../../test/certificates/${name}.pem`, import.meta.url));
+const pem = (name) => fileURLToPath(new URL(`../../../test/support/certificates/${name}.pem`, import.meta.url));
 const tls = { certificate: pem('server'), key: pem('server-key') };
 const trusted = await readFile(pem('authority'));
 

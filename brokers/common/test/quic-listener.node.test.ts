@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { noopMetrics, silentLogger } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { pem } from '../../../test/quic/quic-client.ts';
+import { pem } from '../../../test/clients/quic/quic-client.ts';
 import { TLS } from '../../../test/support/dial.ts';
 import { checkListeners, openListeners } from '../src/index.ts';
 import { LogLimit } from '../src/net/client-log.ts';

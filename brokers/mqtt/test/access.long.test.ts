@@ -8,7 +8,7 @@ import mqtt from 'mqtt';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { startBroker } from './start-broker.ts';
 
-const pem = (name) => new URL(`../../../test/certificates/${name}.pem`, import.meta.url);
+const pem = (name) => new URL(`../../../test/support/certificates/${name}.pem`, import.meta.url);
 const tls = { certificate: fileURLToPath(pem('server')), key: fileURLToPath(pem('server-key')) };
 
 async function brokerWithUsers(settings = {}, listener = {}, externals = []) {

@@ -213,7 +213,7 @@ describe.each(['is open', 'cannot open'])('history while the store of a shard th
     return subscriber;
   }
 
-  // server/test/hung-stores has the client that stays while the shard is open
+  // server/test/node/hung-stores has the client that stays while the shard is open
   const clients = state === 'is open' ? ['returns'] : ['stays', 'returns'];
   test.each(clients)('comes from the other store first, to a client that %s', async (client) => {
     let subscriber = await subscribeFrom('5m');

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { shardOf } from '@robustmq/broker-common';
 import { encodeBatch } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
-import { command, inFolder } from '../../../server/test/node-fixture.ts';
+import { command, inFolder } from '../../../server/test/support/node-fixture.ts';
 import { ServerProcess } from '../../../test/support/server-process.ts';
 import { closeWorlds, World } from '../../common/test/state/world.ts';
 import { Cluster } from './cluster.ts';

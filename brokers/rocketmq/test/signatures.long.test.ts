@@ -1,4 +1,7 @@
-/** Tests which signatures are refused. test/rocketmq-clients shows that the signatures of real clients are accepted. */
+/**
+ * Tests which signatures are refused. test/clients/rocketmq-clients shows that the signatures of real clients are
+ * accepted.
+ */
 import { createHmac } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -13,7 +13,7 @@ const UNASSIGNED = '7c9e6679-7425-40de-944b-e07fc1f90ae7';
 const STALLED = '16fd2706-8baf-433b-82eb-8c7fada847da';
 const EXPIRING = '9b2f1c52-3d1e-4f7a-8c44-5a6e7d8f9012';
 const pem = (name: string): string =>
-  readFileSync(new URL(`../../../test/certificates/${name}.pem`, import.meta.url), 'utf8');
+  readFileSync(new URL(`../../../test/support/certificates/${name}.pem`, import.meta.url), 'utf8');
 
 /** Starts a token service, and points every source that the SDK could choose at it, the metadata service included. */
 async function mockIdentityService() {

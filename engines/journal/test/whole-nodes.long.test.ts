@@ -6,7 +6,7 @@ import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test } from 'vitest';
-import { configIn, urlOf } from '../../../server/test/node-fixture.ts';
+import { configIn, urlOf } from '../../../server/test/support/node-fixture.ts';
 import { segmentCodec } from '../src/rows.ts';
 import { SMALL_CONFIG } from './ensemble.ts';
 import { nodesOf, until } from './nodes.ts';

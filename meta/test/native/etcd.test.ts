@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { startEtcd } from '../../../test/support/servers/etcd-server.ts';
 import { lostResponseSuite, portSuite, put } from '../port-suite.ts';
 
-const pem = (name) => fileURLToPath(new URL(`../../../test/certificates/${name}.pem`, import.meta.url));
+const pem = (name) => fileURLToPath(new URL(`../../../test/support/certificates/${name}.pem`, import.meta.url));
 const tls = { certificate: pem('server'), key: pem('server-key'), clientAuthority: pem('authority') };
 
 let etcd: Awaited<ReturnType<typeof startEtcd>>;

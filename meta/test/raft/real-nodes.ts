@@ -85,6 +85,6 @@ export async function votersOf(meta) {
 export const TOKEN = 'a secret that somebody chose';
 
 export function tlsOf(name, authority) {
-  const pem = (file) => readFileSync(new URL(`../../../test/certificates/${file}.pem`, import.meta.url));
+  const pem = (file) => readFileSync(new URL(`../../../test/support/certificates/${file}.pem`, import.meta.url));
   return { cert: pem(name), key: pem(`${name}-key`), ca: pem(authority) };
 }

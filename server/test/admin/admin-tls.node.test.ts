@@ -8,9 +8,9 @@ import { connect as connectTls } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { systemClock } from '@robustmq/core';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { inFolder, portOf, withNode } from './node-fixture.ts';
+import { inFolder, portOf, withNode } from '../support/node-fixture.ts';
 
-const pem = (name) => fileURLToPath(new URL(`../../test/certificates/${name}.pem`, import.meta.url));
+const pem = (name) => fileURLToPath(new URL(`../../../test/support/certificates/${name}.pem`, import.meta.url));
 
 async function serialAt(host, port) {
   const socket = connectTls({ host, port, rejectUnauthorized: false });

@@ -1,8 +1,8 @@
 import { request } from 'node:http';
 import { expect, test } from 'vitest';
-import { COMMIT } from '../src/commit.ts';
-import { VERSION } from '../src/version.ts';
-import { urlOf, withNode } from './node-fixture.ts';
+import { COMMIT } from '../../src/commit.ts';
+import { VERSION } from '../../src/version.ts';
+import { urlOf, withNode } from '../support/node-fixture.ts';
 
 interface HttpResponse {
   readonly status: number;

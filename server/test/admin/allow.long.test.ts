@@ -2,11 +2,11 @@ import { readdir, readFile } from 'node:fs/promises';
 import { DelayedMessages, Queues, Schemas } from '@robustmq/broker-common';
 import { systemClock } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
-import { AdminServer } from '../src/admin/server.ts';
-import { nodeFeatures } from '../src/features/registry.ts';
-import { TableService } from '../src/features/tables/table-lookup.ts';
-import { nodeConfig } from '../src/node/node-config.ts';
-import { NodeParts } from '../src/node/node-parts.ts';
+import { AdminServer } from '../../src/admin/server.ts';
+import { nodeFeatures } from '../../src/features/registry.ts';
+import { TableService } from '../../src/features/tables/table-lookup.ts';
+import { nodeConfig } from '../../src/node/node-config.ts';
+import { NodeParts } from '../../src/node/node-parts.ts';
 
 const PUBLIC_ROUTES = ['get /livez', 'get /readyz', 'get /readyz/node', 'get /openapi.json', 'get /dashboard/{file}'];
 
@@ -112,7 +112,7 @@ async function routes(ask) {
       .filter((method) => method !== 'parameters')
       .map((method) => `${method} ${path}`),
   );
-  const folder = new URL('../src/', import.meta.url);
+  const folder = new URL('../../src/', import.meta.url);
   const files = (await readdir(folder, { recursive: true })).filter((file) => file.endsWith('.ts'));
   const sources = await Promise.all(files.map((file) => readFile(new URL(file, folder), 'utf8')));
   const registered = sources.join('').match(/app\.(get|post|put|patch|delete)\b/g);

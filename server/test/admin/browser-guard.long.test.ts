@@ -1,7 +1,7 @@
 import { request } from 'node:http';
 import { hostname } from 'node:os';
 import { expect, test } from 'vitest';
-import { OPEN_HOST, portOf, withNode } from './node-fixture.ts';
+import { OPEN_HOST, portOf, withNode } from '../support/node-fixture.ts';
 
 const CHROME = { 'user-agent': 'Mozilla/5.0 (X11; Linux x86_64) Chrome/140.0', 'accept-language': 'en-US' };
 const ADMIN = { authorization: `Basic ${btoa('admin:secret')}` };

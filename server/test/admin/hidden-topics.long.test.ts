@@ -1,7 +1,7 @@
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { withNodes } from './engine-nodes.ts';
-import { urlOf } from './node-fixture.ts';
+import { withNodes } from '../support/engine-nodes.ts';
+import { urlOf } from '../support/node-fixture.ts';
 
 const PASSWORD = 'a long password';
 const SETS = ['access.anonymous=refused', `access.adminPassword=${PASSWORD}`, 'engines.cold.use=local-file'];

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { commitOffsets } from '../../test/support/commit-offsets.ts';
-import { command, portOf, urlOf, withNode } from './node-fixture.ts';
+import { commitOffsets } from '../../../test/support/commit-offsets.ts';
+import { command, portOf, urlOf, withNode } from '../support/node-fixture.ts';
 
 const FIXED_RULE = 'access.rules=[{effect: deny, user: bob, operations: [describe], resource: group, name: hidden}]';
 

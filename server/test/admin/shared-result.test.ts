@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SharedResult } from '../src/admin/shared-result.ts';
+import { SharedResult } from '../../src/admin/shared-result.ts';
 
 test('a slow result is reused for 10 s, but only by callers that accept a stale one', async () => {
   let now = 0;

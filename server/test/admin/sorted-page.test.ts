@@ -1,9 +1,9 @@
 import { VirtualClock } from '@robustmq/core/testing';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { withoutHiddenTopics } from '../src/admin/hidden-topics.ts';
-import { compareText, pageRequest, sortedPage } from '../src/admin/sorted-page.ts';
-import { clusterSummary } from '../src/features/cluster/cluster-summary.ts';
+import { withoutHiddenTopics } from '../../src/admin/hidden-topics.ts';
+import { compareText, pageRequest, sortedPage } from '../../src/admin/sorted-page.ts';
+import { clusterSummary } from '../../src/features/cluster/cluster-summary.ts';
 
 const BY_TEXT = { compare: compareText, textOf: (text) => text };
 

@@ -3,8 +3,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { nodeConfig } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { configWarnings } from '../src/node/config-issues.ts';
-import { command, inFolder } from './node-fixture.ts';
+import { configWarnings } from '../../src/node/config-issues.ts';
+import { command, inFolder } from '../support/node-fixture.ts';
 
 /** Runs in a folder that contains the file `r.yaml`. The variable `DIR` names that folder. */
 function withFile(yaml, run, more = {}) {

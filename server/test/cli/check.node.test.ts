@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runCommand } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { inFolder } from './node-fixture.ts';
+import { inFolder } from '../support/node-fixture.ts';
 
 async function check(yaml) {
   return inFolder(async (folder) => {

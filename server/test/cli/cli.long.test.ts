@@ -1,10 +1,10 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { allCommands } from '../src/cli/commands.ts';
-import { COMMIT } from '../src/commit.ts';
-import { VERSION } from '../src/version.ts';
-import { command, inFolder, withNode } from './node-fixture.ts';
+import { allCommands } from '../../src/cli/commands.ts';
+import { COMMIT } from '../../src/commit.ts';
+import { VERSION } from '../../src/version.ts';
+import { command, inFolder, withNode } from '../support/node-fixture.ts';
 
 test("every command's help lists its flags", async () => {
   for (const verb of await allCommands()) {

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { commitOf } from '../src/commit.ts';
+import { commitOf } from '../../src/commit.ts';
 
 const PACKED = '0123456789abcdef0123456789abcdef01234567';
 

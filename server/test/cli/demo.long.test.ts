@@ -4,8 +4,8 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { BIN } from '../../test/support/server-process.ts';
-import { command } from './node-fixture.ts';
+import { BIN } from '../../../test/support/server-process.ts';
+import { command } from '../support/node-fixture.ts';
 
 async function startDemo() {
   const folder = mkdtempSync(join(tmpdir(), 'robust-demo-test-'));

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test } from 'vitest';
-import { command, configIn, inFolder, portOf, urlOf } from './node-fixture.ts';
+import { command, configIn, inFolder, portOf, urlOf } from '../support/node-fixture.ts';
 
 test('common setup mistakes are explained', () =>
   inFolder(async (folder) => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { lineGroups } from '../src/features/records/cli/input-lines.ts';
+import { lineGroups } from '../../src/features/records/cli/input-lines.ts';
 
 async function linesOf(chunks) {
   const lines = [];

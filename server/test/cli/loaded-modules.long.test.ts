@@ -3,9 +3,9 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { inFolder, urlOf, withNode } from './node-fixture.ts';
+import { inFolder, urlOf, withNode } from '../support/node-fixture.ts';
 
-const CLI = join(import.meta.dirname, '../src/cli.ts');
+const CLI = join(import.meta.dirname, '../../src/cli.ts');
 
 /** Writes the URL of every file that the process has loaded to `loaded.txt`. */
 const RECORDER = `

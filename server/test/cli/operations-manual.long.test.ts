@@ -2,10 +2,10 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { freePorts } from '../../test/support/free-port.ts';
-import { codeBlocksOf } from '../../test/support/manual-section.ts';
-import { ServerProcess } from '../../test/support/server-process.ts';
-import { command, inFolder } from './node-fixture.ts';
+import { freePorts } from '../../../test/support/free-port.ts';
+import { codeBlocksOf } from '../../../test/support/manual-section.ts';
+import { ServerProcess } from '../../../test/support/server-process.ts';
+import { command, inFolder } from '../support/node-fixture.ts';
 
 const EXAMPLES = [
   ['reference/operations/operations.md', 'Start and stop', /ready/],

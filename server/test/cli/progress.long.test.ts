@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { withProgress } from '../src/cli/progress.ts';
-import { describeStatus } from '../src/features/archive/cli/archive-status.ts';
-import { command, withNode } from './node-fixture.ts';
+import { withProgress } from '../../src/cli/progress.ts';
+import { describeStatus } from '../../src/features/archive/cli/archive-status.ts';
+import { command, withNode } from '../support/node-fixture.ts';
 
 test.each([
   [false, '1000\n11000\n'],

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { command, urlOf, withNode } from './node-fixture.ts';
+import { command, urlOf, withNode } from '../support/node-fixture.ts';
 
 test('pub stores bytes that are not UTF-8, both line by line and with --whole', () =>
   withNode({}, async (node) => {

@@ -30,7 +30,7 @@ test("a worker thread collects its garbage before it reaches the main thread's t
   onTestFinished(() => rm(folder, { recursive: true }));
   await writeFile(join(folder, 'preload.cjs'), PRELOAD);
   const env = { ...process.env, NODE_OPTIONS: '--require ./preload.cjs' };
-  const launcher = join(import.meta.dirname, '../../bin/robust-server');
+  const launcher = join(import.meta.dirname, '../../../bin/robust-server');
   const { stdout } = await promisify(execFile)(launcher, ['start', '--help'], { env, cwd: folder });
   expect(Number(stdout.split(' ').at(-1))).toBeLessThan(90);
 });

@@ -1,15 +1,15 @@
 import { checkedEngine } from '@robustmq/core/internal/config';
 import { expect, test } from 'vitest';
-import { freePort } from '../../test/support/free-port.ts';
-import { cgroupLimitBytes } from '../src/memory/cgroup-limit.ts';
-import { GarbageLimit } from '../src/memory/garbage-limit.ts';
-import { unregisterPools } from '../src/memory/memory-account.ts';
-import { MemoryPlan } from '../src/memory/memory-plan.ts';
-import { POOL_SETTINGS, TABLES } from '../src/memory/pool-settings.ts';
-import { RequestShare } from '../src/memory/request-share.ts';
-import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../src/node/plugins.ts';
-import { connectionTo, withStore } from './engine-stores.ts';
-import { command, configIn, urlOf, withNode } from './node-fixture.ts';
+import { freePort } from '../../../test/support/free-port.ts';
+import { cgroupLimitBytes } from '../../src/memory/cgroup-limit.ts';
+import { GarbageLimit } from '../../src/memory/garbage-limit.ts';
+import { unregisterPools } from '../../src/memory/memory-account.ts';
+import { MemoryPlan } from '../../src/memory/memory-plan.ts';
+import { POOL_SETTINGS, TABLES } from '../../src/memory/pool-settings.ts';
+import { RequestShare } from '../../src/memory/request-share.ts';
+import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../../src/node/plugins.ts';
+import { connectionTo, withStore } from '../support/engine-stores.ts';
+import { command, configIn, urlOf, withNode } from '../support/node-fixture.ts';
 
 const MiB = 2 ** 20;
 const SMALL = ['memory.totalBytes=512MiB', 'brokers.amqp.port=0'];

@@ -1,7 +1,7 @@
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { addMetaMetrics } from '../src/features/cluster/metrics.ts';
-import { PrometheusMetrics } from '../src/metrics/prometheus.ts';
+import { addMetaMetrics } from '../../src/features/cluster/metrics.ts';
+import { PrometheusMetrics } from '../../src/metrics/prometheus.ts';
 
 const members = [true, true, true, false].map((isVoter, at) => ({ id: at + 1, isVoter }));
 const STATUS = { leader: 2, term: 7, lagEntries: 4, votersUp: 2, members };

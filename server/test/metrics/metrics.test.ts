@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { PrometheusMetrics } from '../src/metrics/prometheus.ts';
+import { PrometheusMetrics } from '../../src/metrics/prometheus.ts';
 
 test('counters, gauges and histograms appear in the Prometheus text format', async () => {
   const metrics = new PrometheusMetrics();

@@ -1,12 +1,12 @@
 import { silentLogger } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test, vi } from 'vitest';
-import { addMetaMetrics } from '../src/features/cluster/metrics.ts';
-import { addStoredMetrics } from '../src/features/cost/metrics.ts';
-import { addGroupLag } from '../src/features/groups/metrics.ts';
-import { addQueueMetrics } from '../src/features/queues/metrics.ts';
-import { PrometheusMetrics } from '../src/metrics/prometheus.ts';
-import { addDiskUsageMetric } from '../src/node/engine-facts.ts';
+import { addMetaMetrics } from '../../src/features/cluster/metrics.ts';
+import { addStoredMetrics } from '../../src/features/cost/metrics.ts';
+import { addGroupLag } from '../../src/features/groups/metrics.ts';
+import { addQueueMetrics } from '../../src/features/queues/metrics.ts';
+import { PrometheusMetrics } from '../../src/metrics/prometheus.ts';
+import { addDiskUsageMetric } from '../../src/node/engine-facts.ts';
 
 const never = () => new Promise(() => {});
 

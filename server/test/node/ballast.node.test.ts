@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { nodeFileSystem, silentLogger } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
-import { ballastLoop } from '../src/node/ballast.ts';
+import { ballastLoop } from '../../src/node/ballast.ts';
 
 const MiB = 2 ** 20;
 

@@ -2,9 +2,9 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { inFolder, urlOf, withNode } from './node-fixture.ts';
+import { inFolder, urlOf, withNode } from '../support/node-fixture.ts';
 
-const pem = (name: string) => join(import.meta.dirname, `../../test/certificates/${name}.pem`);
+const pem = (name: string) => join(import.meta.dirname, `../../../test/support/certificates/${name}.pem`);
 
 test('/readyz warns about an expired certificate in the chain, and when the last trusted CA has expired, until the files are renewed', () =>
   inFolder(async (folder) => {

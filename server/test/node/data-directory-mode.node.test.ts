@@ -2,8 +2,8 @@ import { chmod, mkdtemp, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { openDataDirectory } from '../src/node/data-directory.ts';
-import { inFolder } from './node-fixture.ts';
+import { openDataDirectory } from '../../src/node/data-directory.ts';
+import { inFolder } from '../support/node-fixture.ts';
 
 test.each([
   ['a new data directory is private', undefined, '700'],

@@ -7,12 +7,12 @@ import { type RunningNode, startNode } from '@robustmq/server';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { FilterExpression, Producer, SimpleConsumer } from 'rocketmq-client-nodejs';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { freePorts } from '../../test/support/free-port.ts';
-import { InternalState } from '../../test/support/internal-state.ts';
-import { CODES, messagesOf, prepare, RemotingWire } from '../../test/support/remoting-wire.ts';
-import { ServerProcess } from '../../test/support/server-process.ts';
-import { command, configIn, portOf } from './node-fixture.ts';
-import { recordsOf, Site } from './snapshot/site.ts';
+import { freePorts } from '../../../test/support/free-port.ts';
+import { InternalState } from '../../../test/support/internal-state.ts';
+import { CODES, messagesOf, prepare, RemotingWire } from '../../../test/support/remoting-wire.ts';
+import { ServerProcess } from '../../../test/support/server-process.ts';
+import { recordsOf, Site } from '../features/snapshots/site.ts';
+import { command, configIn, portOf } from '../support/node-fixture.ts';
 
 const TIMEOUT_MS = 120_000;
 const BROKER_ID = 1_000_000;

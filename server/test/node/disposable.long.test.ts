@@ -8,11 +8,11 @@ import amqp from 'amqplib';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { DISPOSABLE_IDS_KEY, disposableIdsCodec } from '../../core/src/membership/disposable-rows.ts';
-import { freePort } from '../../test/support/free-port.ts';
-import { ServerProcess } from '../../test/support/server-process.ts';
-import { prepareDirectory } from '../src/node/disposable.ts';
-import { command, configIn, urlOf } from './node-fixture.ts';
+import { DISPOSABLE_IDS_KEY, disposableIdsCodec } from '../../../core/src/membership/disposable-rows.ts';
+import { freePort } from '../../../test/support/free-port.ts';
+import { ServerProcess } from '../../../test/support/server-process.ts';
+import { prepareDirectory } from '../../src/node/disposable.ts';
+import { command, configIn, urlOf } from '../support/node-fixture.ts';
 
 const DISPOSABLE = ['roles=[broker]', 'node.disposable=true'];
 /** Close to the last id, so that every protocol is tried with ids that need 31 bits. */

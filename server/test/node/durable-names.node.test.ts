@@ -2,7 +2,7 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { nodeFileSystem } from '@robustmq/core';
 import { afterEach, expect, test, vi } from 'vitest';
-import { inFolder, withNode } from './node-fixture.ts';
+import { inFolder, withNode } from '../support/node-fixture.ts';
 
 afterEach(() => vi.restoreAllMocks());
 

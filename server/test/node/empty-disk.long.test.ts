@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { freePort } from '../../test/support/free-port.ts';
-import { configIn, inFolder, withNode } from './node-fixture.ts';
+import { freePort } from '../../../test/support/free-port.ts';
+import { configIn, inFolder, withNode } from '../support/node-fixture.ts';
 
 const INIT = { kind: 'init' };
 const NEXT_STEP = expect.stringMatching(/cluster remove (ID|\d) --machine-is-off/);

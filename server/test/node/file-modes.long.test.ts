@@ -1,9 +1,9 @@
 import { chmod, readdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../test/support/free-port.ts';
-import { ServerProcess } from '../../test/support/server-process.ts';
-import { command, inFolder, withNode } from './node-fixture.ts';
+import { freePort } from '../../../test/support/free-port.ts';
+import { ServerProcess } from '../../../test/support/server-process.ts';
+import { command, inFolder, withNode } from '../support/node-fixture.ts';
 
 async function entriesIn(folder) {
   const names = await readdir(folder, { recursive: true });

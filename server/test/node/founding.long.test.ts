@@ -2,10 +2,10 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { freePorts } from '../../test/support/free-port.ts';
-import { ServerProcess } from '../../test/support/server-process.ts';
-import { nodeConfig } from '../src/node/node-config.ts';
-import { command, inFolder } from './node-fixture.ts';
+import { freePorts } from '../../../test/support/free-port.ts';
+import { ServerProcess } from '../../../test/support/server-process.ts';
+import { nodeConfig } from '../../src/node/node-config.ts';
+import { command, inFolder } from '../support/node-fixture.ts';
 
 const configOf = (env: Record<string, string>) => nodeConfig({ env, cwd: import.meta.dirname, sets: [] });
 
@@ -28,7 +28,7 @@ test.each([
 });
 
 test('every node of the compose file has the default command, and advertises an address of the list', async () => {
-  const docker = join(import.meta.dirname, '../../docker');
+  const docker = join(import.meta.dirname, '../../../docker');
   const { services } = parse(await readFile(join(docker, 'compose.cluster.yaml'), 'utf8'), { merge: true });
   for (const name of ['one', 'two', 'three']) {
     const env = { ...services[name].environment, ROBUST_BROKERS__KAFKA__ADVERTISED: undefined };

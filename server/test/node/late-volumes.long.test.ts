@@ -1,9 +1,9 @@
 import { readdir, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { freePorts } from '../../test/support/free-port.ts';
-import { ServerProcess } from '../../test/support/server-process.ts';
-import { command, inFolder } from './node-fixture.ts';
+import { freePorts } from '../../../test/support/free-port.ts';
+import { ServerProcess } from '../../../test/support/server-process.ts';
+import { command, inFolder } from '../support/node-fixture.ts';
 
 test('two members boot without their volumes, and the cluster serves all records once the volumes are back', () =>
   inFolder(async (folder) => {

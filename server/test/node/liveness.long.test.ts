@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import type { EngineContext } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import { expect, test } from 'vitest';
-import { withThreadKiller } from '../../test/support/end-thread.ts';
-import { freePorts } from '../../test/support/free-port.ts';
-import { ServerProcess } from '../../test/support/server-process.ts';
-import { inFolder, urlOf, withNode } from './node-fixture.ts';
+import { withThreadKiller } from '../../../test/support/end-thread.ts';
+import { freePorts } from '../../../test/support/free-port.ts';
+import { ServerProcess } from '../../../test/support/server-process.ts';
+import { inFolder, urlOf, withNode } from '../support/node-fixture.ts';
 
 test('/livez fails only for an engine that needs a restart, and the status and a metric name it', () => {
   const contexts: EngineContext[] = [];

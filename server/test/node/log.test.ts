@@ -1,6 +1,6 @@
 import { StorageError } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { createLogger } from '../src/node/logger.ts';
+import { createLogger } from '../../src/node/logger.ts';
 
 function logged(format: 'text' | 'json', write: (logger: ReturnType<typeof createLogger>) => void): string {
   let text = '';

@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
-import { tlsOf } from '../../meta/test/raft/real-nodes.ts';
-import { freePort } from '../../test/support/free-port.ts';
-import { openLinks } from '../src/node/node-links.ts';
-import { openMeta } from '../src/node/open-meta.ts';
-import { configIn, inFolder } from './node-fixture.ts';
+import { tlsOf } from '../../../meta/test/raft/real-nodes.ts';
+import { freePort } from '../../../test/support/free-port.ts';
+import { openLinks } from '../../src/node/node-links.ts';
+import { openMeta } from '../../src/node/open-meta.ts';
+import { configIn, inFolder } from '../support/node-fixture.ts';
 
 const WORLD = { clock: systemClock, random: systemRandom, logger: silentLogger, metrics: noopMetrics };
 
@@ -66,7 +66,7 @@ async function openMetaPort(tls, meanwhile, folder) {
 }
 
 function pem(name) {
-  return join(import.meta.dirname, `../../test/certificates/${name}.pem`);
+  return join(import.meta.dirname, `../../../test/support/certificates/${name}.pem`);
 }
 
 async function fingerprintAt(port) {

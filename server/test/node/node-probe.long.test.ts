@@ -1,9 +1,9 @@
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { SMALL_CONFIG } from '../../engines/journal/test/ensemble.ts';
-import { freePort } from '../../test/support/free-port.ts';
-import { configIn, inFolder, urlOf, withNode } from './node-fixture.ts';
+import { SMALL_CONFIG } from '../../../engines/journal/test/ensemble.ts';
+import { freePort } from '../../../test/support/free-port.ts';
+import { configIn, inFolder, urlOf, withNode } from '../support/node-fixture.ts';
 
 async function get(url) {
   const response = await fetch(url);

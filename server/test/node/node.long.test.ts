@@ -14,8 +14,8 @@ import type { Config } from '@robustmq/core/config';
 import { VirtualClock } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { describe, expect, test } from 'vitest';
-import { freePort } from '../../test/support/free-port.ts';
-import { configIn, inFolder, portOf, recordingLogger, urlOf, withNode } from './node-fixture.ts';
+import { freePort } from '../../../test/support/free-port.ts';
+import { configIn, inFolder, portOf, recordingLogger, urlOf, withNode } from '../support/node-fixture.ts';
 
 /** Returns a config change that adds a broker built from the given members. */
 function withExtraBroker(broker: Partial<Broker> & { readonly open?: (ctx: BrokerContext) => Promise<Broker> }) {

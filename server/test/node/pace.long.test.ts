@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm';
 import { type Clock, encodeBatch, type Meta, systemClock, type Timer } from '@robustmq/core';
 import { Kafka, logLevel } from 'kafkajs';
 import { describe, expect, it } from 'vitest';
-import { portOf, withNode } from './node-fixture.ts';
+import { portOf, withNode } from '../support/node-fixture.ts';
 
 /** Wraps Meta to count calls and delay each by 200 ms. */
 class SlowMeta implements Meta {

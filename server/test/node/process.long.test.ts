@@ -7,9 +7,9 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { FREE_PORTS, inFolder } from './node-fixture.ts';
+import { FREE_PORTS, inFolder } from '../support/node-fixture.ts';
 
-const BIN = fileURLToPath(new URL('../../bin/robust-server', import.meta.url));
+const BIN = fileURLToPath(new URL('../../../bin/robust-server', import.meta.url));
 
 interface Started {
   readonly child: ChildProcess;

@@ -1,7 +1,7 @@
 import type { Storage } from '@robustmq/core';
 import type { MetaHealth } from '@robustmq/meta';
 import { expect, test } from 'vitest';
-import { Readiness } from '../src/node/readiness.ts';
+import { Readiness } from '../../src/node/readiness.ts';
 
 // only `status` is called
 const storage = { status: () => ({ ready: true, problems: [], engines: [], loops: [] }) } as unknown as Storage;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { command, configIn, inFolder } from './node-fixture.ts';
+import { command, configIn, inFolder } from '../support/node-fixture.ts';
 
 const HOT = 'data/engines/hot';
 

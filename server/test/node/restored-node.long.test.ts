@@ -1,10 +1,10 @@
 import { cp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
-import { KafkaWire } from '../../test/support/kafka-wire.ts';
-import { channelOn, drainQueue, send } from './amqp/clients.ts';
-import { inFolder } from './node-fixture.ts';
+import { ClusterNodes } from '../../../test/support/cluster-nodes.ts';
+import { KafkaWire } from '../../../test/support/kafka-wire.ts';
+import { channelOn, drainQueue, send } from '../protocols/amqp/clients.ts';
+import { inFolder } from '../support/node-fixture.ts';
 
 test(
   'a node that is restored from an older copy reuses no offset, and its queue delivers the new messages',

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { freePort } from '../../test/support/free-port.ts';
-import { command, inFolder, withNode } from './node-fixture.ts';
+import { freePort } from '../../../test/support/free-port.ts';
+import { command, inFolder, withNode } from '../support/node-fixture.ts';
 
 test.each([
   ['kafka', 1, /listeners\.0\.reusePort cannot be used: .* one particular node/],

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../../test/support/free-port.ts';
-import { ServerProcess } from '../../test/support/server-process.ts';
-import { COMMIT } from '../src/commit.ts';
-import { VERSION } from '../src/version.ts';
-import { command } from './node-fixture.ts';
+import { freePort } from '../../../test/support/free-port.ts';
+import { ServerProcess } from '../../../test/support/server-process.ts';
+import { COMMIT } from '../../src/commit.ts';
+import { VERSION } from '../../src/version.ts';
+import { command } from '../support/node-fixture.ts';
 
 /** Real processes, each with a different set of roles. */
 const ROLES = { 1: 'meta', 2: 'meta,journal', 3: 'meta,broker', 4: 'journal', 5: 'broker,journal', 6: 'broker' };

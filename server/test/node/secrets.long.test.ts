@@ -4,9 +4,9 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { nodeConfig, startNode } from '@robustmq/server';
 import { expect, onTestFinished, test } from 'vitest';
-import { createLogger } from '../src/node/logger.ts';
-import { startUpJson, startUpText } from '../src/node/start-up-message.ts';
-import { command, FREE_PORTS, inFolder, urlOf } from './node-fixture.ts';
+import { createLogger } from '../../src/node/logger.ts';
+import { startUpJson, startUpText } from '../../src/node/start-up-message.ts';
+import { command, FREE_PORTS, inFolder, urlOf } from '../support/node-fixture.ts';
 
 const SECRET = /s3cr3t/i;
 

@@ -2,10 +2,10 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { FollowedRows, type Meta, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { RULE_PREFIX, ruleCodec, ruleKey } from '../../brokers/common/src/access/rows.ts';
-import { freePort } from '../../test/support/free-port.ts';
-import { startUpText } from '../src/node/start-up-message.ts';
-import { command, inFolder, OPEN_HOST, recordingLogger, urlOf, withNode } from './node-fixture.ts';
+import { RULE_PREFIX, ruleCodec, ruleKey } from '../../../brokers/common/src/access/rows.ts';
+import { freePort } from '../../../test/support/free-port.ts';
+import { startUpText } from '../../src/node/start-up-message.ts';
+import { command, inFolder, OPEN_HOST, recordingLogger, urlOf, withNode } from '../support/node-fixture.ts';
 
 const KEYS = 'keys: "https://id.example/keys"';
 const ALL_INTERFACES = 'host: 0.0.0.0, advertised: "a:1"';

@@ -4,9 +4,9 @@ import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { lockDirectory, nodeFileSystem } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
-import { refuseSecondCluster } from '../src/node/empty-disk.ts';
-import { setMemberAside, setRecordsAside } from '../src/node/set-aside.ts';
-import { inFolder } from './node-fixture.ts';
+import { refuseSecondCluster } from '../../src/node/empty-disk.ts';
+import { setMemberAside, setRecordsAside } from '../../src/node/set-aside.ts';
+import { inFolder } from '../support/node-fixture.ts';
 
 /** Where each file of node 2 belongs afterwards. */
 const MOVES = {

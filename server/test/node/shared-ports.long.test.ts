@@ -6,9 +6,9 @@ import { dirname, join } from 'node:path';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { freePorts } from '../../test/support/free-port.ts';
-import { BIN } from '../../test/support/server-process.ts';
-import { command, inFolder } from './node-fixture.ts';
+import { freePorts } from '../../../test/support/free-port.ts';
+import { BIN } from '../../../test/support/server-process.ts';
+import { command, inFolder } from '../support/node-fixture.ts';
 
 const MANUAL_PORTS = [1883, 5672, 9644, 9651, 9652, 9646, 9092, 9093];
 const ports = await freePorts(MANUAL_PORTS.length);
@@ -53,7 +53,7 @@ test.runIf(process.platform === 'linux')(
 /** Starts the processes in a process group of their own, and waits until they are ready. */
 async function runManual(cwd: string): Promise<AsyncDisposable> {
   const page = await readFile(
-    join(import.meta.dirname, '../../docs/reference/operations/cluster-operations.md'),
+    join(import.meta.dirname, '../../../docs/reference/operations/cluster-operations.md'),
     'utf8',
   );
   const section = page.split(/^## /m).find((text) => text.startsWith('Machines with many cores\n')) ?? '';

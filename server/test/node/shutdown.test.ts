@@ -1,7 +1,7 @@
 import { silentLogger } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { Shutdown, type StopSteps } from '../src/node/shutdown.ts';
+import { Shutdown, type StopSteps } from '../../src/node/shutdown.ts';
 
 const never = (): Promise<void> => new Promise(() => {});
 

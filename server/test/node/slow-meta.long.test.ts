@@ -1,6 +1,6 @@
 import { encodeBatch, type Meta, type Shard, systemClock } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { withNode } from './node-fixture.ts';
+import { withNode } from '../support/node-fixture.ts';
 
 /** Awaits `before` ahead of every call to Meta, and counts the calls. */
 function interceptMeta(before: () => Promise<void>): { readonly wrap: (meta: Meta) => Meta; calls: number } {

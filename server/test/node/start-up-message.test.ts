@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { RunningNode } from '../src/node/running-node.ts';
-import { startUpText } from '../src/node/start-up-message.ts';
+import type { RunningNode } from '../../src/node/running-node.ts';
+import { startUpText } from '../../src/node/start-up-message.ts';
 
 function nodeWithStatus(status: { readonly ready: boolean; readonly problems: readonly object[] }): RunningNode {
   const node = {

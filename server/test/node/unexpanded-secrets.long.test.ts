@@ -6,11 +6,11 @@ import { type RunningNode, startNode } from '@robustmq/server';
 import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { freePorts } from '../../test/support/free-port.ts';
-import { eventually } from '../../test/support/wait.ts';
-import { configWarnings } from '../src/node/config-issues.ts';
-import { nodeConfig } from '../src/node/node-config.ts';
-import { command, FREE_PORTS, portOf, recordingLogger, urlOf } from './node-fixture.ts';
+import { freePorts } from '../../../test/support/free-port.ts';
+import { eventually } from '../../../test/support/wait.ts';
+import { configWarnings } from '../../src/node/config-issues.ts';
+import { nodeConfig } from '../../src/node/node-config.ts';
+import { command, FREE_PORTS, portOf, recordingLogger, urlOf } from '../support/node-fixture.ts';
 
 /** One node's folder. `start` stops the node that ran in it before. */
 function machine(...ownSets) {

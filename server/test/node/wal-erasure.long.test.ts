@@ -1,7 +1,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { command, withNode } from './node-fixture.ts';
+import { command, withNode } from '../support/node-fixture.ts';
 
 const SECRET = 'a record that must be forgotten';
 const QUICK = ['storage.eraseWithinMs=1s', 'storage.deleteGraceMs=0', 'storage.maintenanceIntervalMs=50'];

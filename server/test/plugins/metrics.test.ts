@@ -1,7 +1,7 @@
 import { systemClock } from '@robustmq/core';
 import { expect, test } from 'vitest';
 import { PrometheusMetrics } from '../../src/metrics/prometheus.ts';
-import { recordingLogger } from '../node-fixture.ts';
+import { recordingLogger } from '../support/node-fixture.ts';
 
 const samplesOf = async (metrics: PrometheusMetrics): Promise<string[]> =>
   (await metrics.text()).split('\n').filter((line) => line.startsWith('robust_'));

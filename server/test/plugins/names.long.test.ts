@@ -7,8 +7,8 @@ import azure from '@robustmq/engine-azure';
 import localFile from '@robustmq/engine-local-file';
 import { describe, expect, test } from 'vitest';
 import { mockService } from '../../../engines/azure/test/support/mock-service.ts';
-import { run } from '../engine-nodes.ts';
-import { command } from '../node-fixture.ts';
+import { run } from '../support/engine-nodes.ts';
+import { command } from '../support/node-fixture.ts';
 import { brokerOf, Site } from './site.ts';
 
 const PLUG_IN = 'package robust-engine-vault';

@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { MemoryPlan } from '../src/memory/memory-plan.ts';
-import { command, configIn, inFolder } from './node-fixture.ts';
-import { append, numberedValues, recordsOf, Site } from './snapshot/site.ts';
+import { MemoryPlan } from '../../src/memory/memory-plan.ts';
+import { append, numberedValues, recordsOf, Site } from '../features/snapshots/site.ts';
+import { command, configIn, inFolder } from '../support/node-fixture.ts';
 
-const ENGINE = join(import.meta.dirname, '../../engines/objects/test/simple/folder-engine.ts');
+const ENGINE = join(import.meta.dirname, '../../../engines/objects/test/simple/folder-engine.ts');
 const VALUES = numberedValues('v', 8);
 const RECORDS = VALUES.map((value, offset) => `${offset} ${value}`);
 const POLL_OPTIONS = { timeout: 40_000, interval: 250 };

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { RouteTable } from '../../src/plugins/route-table.ts';
-import { run } from '../engine-nodes.ts';
-import { urlOf } from '../node-fixture.ts';
+import { run } from '../support/engine-nodes.ts';
+import { urlOf } from '../support/node-fixture.ts';
 import { brokerOf, Site } from './site.ts';
 
 const BUILT_IN = { 'robust-route': 'built-in' };

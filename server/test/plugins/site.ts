@@ -6,7 +6,7 @@ import type { Meta } from '@robustmq/core';
 import { type Config, loadConfig } from '@robustmq/core/config';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, type RunningNode, startNode } from '@robustmq/server';
 import { onTestFinished } from 'vitest';
-import { recordingLogger } from '../node-fixture.ts';
+import { recordingLogger } from '../support/node-fixture.ts';
 
 const BASE = ['admin.port=0', 'brokers.mqtt.enabled=false', 'brokers.kafka.enabled=false', 'cluster.port=0'];
 

@@ -14,9 +14,9 @@ import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import mqtt from 'mqtt';
 import { Producer } from 'rocketmq-client-nodejs';
 import { afterAll, test, vi } from 'vitest';
-import { committedOf, mirrorOn } from '../../core/test/mirror/source-log.ts';
-import { RocketGrpc } from '../../test/crash/rocketmq-grpc.ts';
-import { command, configIn, portOf, urlOf } from './node-fixture.ts';
+import { committedOf, mirrorOn } from '../../../core/test/mirror/source-log.ts';
+import { RocketGrpc } from '../../../test/faults/crash/rocketmq-grpc.ts';
+import { command, configIn, portOf, urlOf } from '../support/node-fixture.ts';
 
 const POLL_OPTIONS = { timeout: 30_000, interval: 20 };
 const DELAY_MS = 1000;

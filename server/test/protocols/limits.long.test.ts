@@ -4,9 +4,9 @@ import { request } from 'node:http';
 import { encodeBatch } from '@robustmq/core';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { Request, Status } from '../../brokers/rocketmq/src/remoting/codes.ts';
-import { batch, frame, Wire } from '../../brokers/rocketmq/test/remoting/wire.ts';
-import { portOf, urlOf, withNode } from './node-fixture.ts';
+import { Request, Status } from '../../../brokers/rocketmq/src/remoting/codes.ts';
+import { batch, frame, Wire } from '../../../brokers/rocketmq/test/remoting/wire.ts';
+import { portOf, urlOf, withNode } from '../support/node-fixture.ts';
 
 const MIB = 1024 * 1024;
 const ROCKETMQ = 'brokers.rocketmq={port: 0, remoting: {port: 0}}';

@@ -1,7 +1,7 @@
 /** Calls for the tests of queue figures. `url` is a node's Admin API. */
 
-import { Request } from '../../brokers/rocketmq/src/remoting/codes.ts';
-import { RemotingWire } from '../../test/support/remoting-wire.ts';
+import { Request } from '../../../brokers/rocketmq/src/remoting/codes.ts';
+import { RemotingWire } from '../../../test/support/remoting-wire.ts';
 
 export function backlogsAt(url) {
   const ask = (method, path, body) =>

@@ -1,6 +1,6 @@
 import { systemClock, systemRandom } from '@robustmq/core';
-import { Bucket } from '../../engines/objects/test/support/bucket.ts';
-import { HttpStore } from '../../engines/s3/test/support/http-store.ts';
+import { Bucket } from '../../../engines/objects/test/support/bucket.ts';
+import { HttpStore } from '../../../engines/s3/test/support/http-store.ts';
 
 export interface TestStore {
   readonly endpoint: string;

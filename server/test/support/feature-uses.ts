@@ -2,9 +2,9 @@
  * How a user begins and ends the use of each feature that a request turns on. `begin` takes `{ run, url, kafka }`: a
  * function that runs a command, the address of the Admin API, and Kafka's port. It returns the function that ends it.
  */
-import { decodeResponse } from '../../brokers/kafka/test/support/core-client.ts';
-import { RawClient } from '../../brokers/kafka/test/support/raw-client.ts';
-import { until } from '../../test/support/wait.ts';
+import { decodeResponse } from '../../../brokers/kafka/test/support/core-client.ts';
+import { RawClient } from '../../../brokers/kafka/test/support/raw-client.ts';
+import { until } from '../../../test/support/wait.ts';
 
 export const FEATURE_SETS = [
   'brokers.amqp.port=0',

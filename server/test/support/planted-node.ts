@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
-import { headCodec, headKey, segmentCodec, segmentId, segmentKey } from '../../core/src/chain/chain.ts';
-import { ShardState } from '../../core/src/shard/state/shard-state.ts';
-import { Bucket } from '../../engines/objects/test/support/bucket.ts';
-import { HttpStore } from '../../engines/s3/test/support/http-store.ts';
+import { headCodec, headKey, segmentCodec, segmentId, segmentKey } from '../../../core/src/chain/chain.ts';
+import { ShardState } from '../../../core/src/shard/state/shard-state.ts';
+import { Bucket } from '../../../engines/objects/test/support/bucket.ts';
+import { HttpStore } from '../../../engines/s3/test/support/http-store.ts';
 import { configIn, urlOf } from './node-fixture.ts';
 
 export const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000];

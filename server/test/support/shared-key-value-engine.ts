@@ -1,5 +1,5 @@
-import { defineKeyValueEngine } from '../../engines/key-value/src/index.ts';
-import { MemoryStore } from '../../engines/key-value/test/memory-store.ts';
+import { defineKeyValueEngine } from '../../../engines/key-value/src/index.ts';
+import { MemoryStore } from '../../../engines/key-value/test/memory-store.ts';
 
 export const stores = new Map<string, MemoryStore>();
 

@@ -1,6 +1,6 @@
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { expect } from 'vitest';
-import { eventually } from '../../test/support/wait.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { command } from './node-fixture.ts';
 
 /** Runs commands and requests against the node with this admin URL. */

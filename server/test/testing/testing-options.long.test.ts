@@ -4,10 +4,10 @@ import amqp from 'amqplib';
 import { Kafka, logLevel } from 'kafkajs';
 import { connectAsync } from 'mqtt';
 import { expect, test, vi } from 'vitest';
-import { startBroker } from '../src/testing.ts';
-import { EXAMPLE, ROOT, StompClient } from './stomp/stomp-client.ts';
+import { startBroker } from '../../src/testing.ts';
+import { EXAMPLE, ROOT, StompClient } from '../protocols/stomp/stomp-client.ts';
 
-const pem = (name) => join(ROOT, `test/certificates/${name}.pem`);
+const pem = (name) => join(ROOT, `test/support/certificates/${name}.pem`);
 const kafkaOf = ({ kafka }, more = {}) =>
   new Kafka({ ...kafka, logLevel: logLevel.NOTHING, connectionTimeout: 30_000, ...more });
 const valuesOf = async (broker, ...args) => (await broker.records(...args)).map(({ value }) => value);
@@ -122,7 +122,7 @@ async function enqueue(connection, name, options = {}) {
 }
 
 test('reset() leaves an empty broker on a shared key-value store', async () => {
-  const engines = { shared: { use: join(ROOT, 'server/test/shared-key-value-engine.ts') } };
+  const engines = { shared: { use: join(ROOT, 'server/test/support/shared-key-value-engine.ts') } };
   await using broker = await startBroker({ settings: { engines }, topics: { orders: { engine: 'shared' } } });
   for (const value of ['first', 'second', 'third']) {
     if (value === 'third') await broker.down();

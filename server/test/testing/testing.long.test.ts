@@ -8,7 +8,7 @@ import amqp from 'amqplib';
 import { Kafka, logLevel } from 'kafkajs';
 import { connectAsync } from 'mqtt';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { startBroker, type TestBroker } from '../src/testing.ts';
+import { startBroker, type TestBroker } from '../../src/testing.ts';
 
 let temporary: string;
 
@@ -140,7 +140,7 @@ function isRunning(pid: number): boolean {
 }
 
 function run(code: string) {
-  const source = `import { startBroker } from '${new URL('../src/testing.ts', import.meta.url)}'; ${code}`;
+  const source = `import { startBroker } from '${new URL('../../src/testing.ts', import.meta.url)}'; ${code}`;
   const program = spawn(process.execPath, ['--input-type=module', '-e', source], {
     detached: true,
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],

@@ -1,5 +1,5 @@
 import amqp from 'amqplib';
-import { METHODS } from '../../brokers/amqp/src/v091/codec/methods.ts';
+import { METHODS } from '../../../brokers/amqp/src/v091/codec/methods.ts';
 import * as objects from './amqp-objects.ts';
 import { delayed, Refused } from './row.ts';
 

@@ -1,4 +1,4 @@
-import { eventually } from '../support/wait.ts';
+import { eventually } from '../../support/wait.ts';
 import { Refused } from './row.ts';
 
 let count = 0;

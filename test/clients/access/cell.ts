@@ -1,4 +1,4 @@
-import { eventually } from '../support/wait.ts';
+import { eventually } from '../../support/wait.ts';
 import { Attempt } from './attempt.ts';
 import { Refused } from './row.ts';
 

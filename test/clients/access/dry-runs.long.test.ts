@@ -13,7 +13,7 @@ const WITH_DRY_RUN = [
   'POST /api/v1/access/import',
   'POST /api/v1/backlogs/purge',
 ];
-/** The site has no snapshots. `server/test/snapshot/topic-restore.long.test.ts` has the dry run. */
+/** The site has no snapshots. `server/test/features/snapshots/topic-restore.long.test.ts` has the dry run. */
 const RESTORE = 'POST /api/v1/topic-restores';
 const READ_ONLY =
   /^GET |^POST \/(compatibility\/|iceberg\/|subjects\/\{subject\}$|api\/v1\/(decode|.*\/effects$|mirror\/(.*verify|promote\/check)$))/;

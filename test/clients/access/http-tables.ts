@@ -1,5 +1,5 @@
 /** Access test rows for Iceberg tables and their catalog. A table has the permissions of its topic's name. */
-import { eventually } from '../support/wait.ts';
+import { eventually } from '../../support/wait.ts';
 import { route } from './http-client.ts';
 import { createTopic, isCreated } from './row.ts';
 

@@ -1,5 +1,5 @@
 import { text } from 'node:stream/consumers';
-import { eventually } from '../support/wait.ts';
+import { eventually } from '../../support/wait.ts';
 import { managementRows } from './http-amqp.ts';
 import { connectHttp, route } from './http-client.ts';
 import { prepareRegistry, registryRows } from './http-registry.ts';

@@ -1,8 +1,8 @@
-import { apis } from '../../brokers/kafka/src/api/registry.ts';
-import { fieldOf } from '../../brokers/kafka/src/schema/table.ts';
-import { decodeResponse } from '../../brokers/kafka/test/support/core-client.ts';
-import { RawClient } from '../../brokers/kafka/test/support/raw-client.ts';
-import { eventually } from '../support/wait.ts';
+import { apis } from '../../../brokers/kafka/src/api/registry.ts';
+import { fieldOf } from '../../../brokers/kafka/src/schema/table.ts';
+import { decodeResponse } from '../../../brokers/kafka/test/support/core-client.ts';
+import { RawClient } from '../../../brokers/kafka/test/support/raw-client.ts';
+import { eventually } from '../../support/wait.ts';
 import { Refused, unlessClosed } from './row.ts';
 
 export const APIS = new Map([...apis.values()].map((entry) => [entry.api.name, entry]));

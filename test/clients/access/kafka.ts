@@ -1,7 +1,7 @@
 import { shardOf } from '@robustmq/broker-common';
 import { encodeBatch } from '@robustmq/core';
-import { unsupportedApis } from '../../brokers/kafka/src/api/unsupported-apis.ts';
-import { fetchOne, produceTo } from '../../brokers/kafka/test/support/requests.ts';
+import { unsupportedApis } from '../../../brokers/kafka/src/api/unsupported-apis.ts';
+import { fetchOne, produceTo } from '../../../brokers/kafka/test/support/requests.ts';
 import { APIS, connectKafka } from './kafka-client.ts';
 import {
   createTopic,

@@ -1,5 +1,5 @@
 import { connect } from 'mqtt';
-import { eventually } from '../support/wait.ts';
+import { eventually } from '../../support/wait.ts';
 import { delayed, isWritten, Refused, unlessClosed } from './row.ts';
 
 /** The reason codes "bad user name or password" and "not authorized". */

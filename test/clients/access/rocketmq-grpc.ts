@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { promisify } from 'node:util';
 import { credentials, Metadata } from '@grpc/grpc-js';
-import { serve } from '../../brokers/rocketmq/src/grpc/service.ts';
-import { MessagingService } from '../../brokers/rocketmq/test/grpc/apache.ts';
+import { serve } from '../../../brokers/rocketmq/src/grpc/service.ts';
+import { MessagingService } from '../../../brokers/rocketmq/test/grpc/apache.ts';
 import { createTopic, delayed, isCreated, isWritten, longPoll, Refused } from './row.ts';
 
 const CONSUME = ['read topic', 'read group'];

@@ -1,5 +1,5 @@
-import { Request, Status } from '../../brokers/rocketmq/src/remoting/codes.ts';
-import { RemotingWire } from '../support/remoting-wire.ts';
+import { Request, Status } from '../../../brokers/rocketmq/src/remoting/codes.ts';
+import { RemotingWire } from '../../support/remoting-wire.ts';
 import {
   createTopic,
   createTopicWithRecord,

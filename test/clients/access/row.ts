@@ -16,7 +16,7 @@
  *   operation.
  * - `outlivesAuthor`: as on RabbitMQ, it must also continue without its user, or without that user's AMQP permission.
  */
-import { eventually } from '../support/wait.ts';
+import { eventually } from '../../support/wait.ts';
 
 export class Refused extends Error {}
 

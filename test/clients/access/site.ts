@@ -1,8 +1,8 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { eventually } from '../support/wait.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { eventually } from '../../support/wait.ts';
 
 /** Clients use this node. The others are drained, so that it leads every partition and coordinates every group. */
 export const CLIENT_NODE = 1;

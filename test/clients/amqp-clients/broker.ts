@@ -1,10 +1,10 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { startRabbitMq } from '../../support/servers/rabbitmq.ts';
 import { balancer } from '../applications/balancer.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { ServerProcess } from '../support/server-process.ts';
-import { startRabbitMq } from '../support/servers/rabbitmq.ts';
 
 export interface Broker {
   /** Listens on 127.0.0.1, and accepts guest/guest. */

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, inject, test } from 'vitest';
 import { type Program, startProgram } from '../kafka-clients/program.ts';
 
 /** The directory where `tools/install/amqp-clients.sh` installs the client programs and their dependencies. */
-export const BUILD_DIR: string = join(import.meta.dirname, '../../.cache/amqp-clients');
+export const BUILD_DIR: string = join(import.meta.dirname, '../../../.cache/amqp-clients');
 
 /** The test's title, the program step that it runs, and the expected answer. */
 type Step = readonly [what: string, step: string, answer: unknown];

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { channelOn, POLL_OPTIONS, send } from '../../server/test/amqp/clients.ts';
-import { LIFE_CYCLE_CASES } from '../../server/test/amqp/life-cycle-cases.ts';
-import { type RabbitMq, startRabbitMq } from '../support/servers/rabbitmq.ts';
+import { channelOn, POLL_OPTIONS, send } from '../../../server/test/protocols/amqp/clients.ts';
+import { LIFE_CYCLE_CASES } from '../../../server/test/protocols/amqp/life-cycle-cases.ts';
+import { type RabbitMq, startRabbitMq } from '../../support/servers/rabbitmq.ts';
 
 let rabbit: RabbitMq;
 beforeAll(async () => {

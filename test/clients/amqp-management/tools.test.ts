@@ -3,10 +3,10 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { startRabbitMq } from '../../support/servers/rabbitmq.ts';
 import { type Broker, startBroker } from '../amqp-clients/broker.ts';
-import { startRabbitMq } from '../support/servers/rabbitmq.ts';
 
-const CACHE = join(import.meta.dirname, '../../.cache');
+const CACHE = join(import.meta.dirname, '../../../.cache');
 const run = promisify(execFile);
 const brokers: Broker[] = [];
 

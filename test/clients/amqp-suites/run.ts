@@ -17,7 +17,7 @@ interface TestResult {
 }
 
 const { values: flags } = parseArgs({ options: { only: { type: 'string', default: '' } } });
-const BUILD_DIR = join(import.meta.dirname, '../../.cache/amqp-suites');
+const BUILD_DIR = join(import.meta.dirname, '../../../.cache/amqp-suites');
 const TEST_TIMEOUT = '3m';
 /** More failures than this cannot be blamed on a busy machine, so they are not retried. */
 const MAX_FAILURES_TO_RETRY = 10;

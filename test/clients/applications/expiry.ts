@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import kafkajs from 'kafkajs';
 import mqtt from 'mqtt';
+import { until } from '../../support/wait.ts';
 import { Kcat } from '../kafka-clients/kcat.ts';
-import { until } from '../support/wait.ts';
 import type { Site } from './route.ts';
 
 /**

@@ -7,18 +7,18 @@ import { globSync } from 'node:fs';
 import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
+import { freePort } from '../../support/free-port.ts';
+import { Daemon } from '../../support/servers/daemon.ts';
+import { until } from '../../support/wait.ts';
 import { connectWorker, wordCount } from '../kafka-clients/application.ts';
 import { Kcat } from '../kafka-clients/kcat.ts';
 import { nodeRed } from '../mqtt-clients/node-red.ts';
-import { freePort } from '../support/free-port.ts';
-import { Daemon } from '../support/servers/daemon.ts';
-import { until } from '../support/wait.ts';
 import type { Route, Routes, Site } from './route.ts';
 import { TopicReader } from './topic-reader.ts';
 
 const run = promisify(execFile);
-const RSYSLOG = join(import.meta.dirname, '../../.cache/rsyslog');
-const TELEGRAF = join(import.meta.dirname, '../../.cache/telegraf/telegraf');
+const RSYSLOG = join(import.meta.dirname, '../../../.cache/rsyslog');
+const TELEGRAF = join(import.meta.dirname, '../../../.cache/telegraf/telegraf');
 
 export const PROGRAMS: Routes = {
   'Kafka Streams': kafkaStreamsRoute,

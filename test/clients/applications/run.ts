@@ -5,9 +5,9 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { Clients } from '../support/clients.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { until } from '../support/wait.ts';
+import { Clients } from '../../support/clients.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { until } from '../../support/wait.ts';
 import { balancer } from './balancer.ts';
 import { leaveDataToExpire, QUIET_MS, shortSettings } from './expiry.ts';
 import { Flow, STEP_MS } from './flow.ts';
@@ -16,7 +16,7 @@ import { PROGRAMS } from './programs.ts';
 import type { Site } from './route.ts';
 import { Upkeep } from './upkeep.ts';
 
-const FOLDER = join(import.meta.dirname, '../../.cache/applications');
+const FOLDER = join(import.meta.dirname, '../../../.cache/applications');
 /** A round's messages are divided into equal shares: three for the rolling restart, and one for each other event. */
 const SHARES_PER_ROUND = 7;
 const STEPS_PER_SHARE = 3;

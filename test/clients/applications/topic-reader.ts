@@ -1,4 +1,4 @@
-import { Daemon } from '../support/servers/daemon.ts';
+import { Daemon } from '../../support/servers/daemon.ts';
 
 /** Reads a topic's committed records from the beginning with kcat, outside any group. */
 export class TopicReader {

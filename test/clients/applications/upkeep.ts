@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import type { ShardJson, TopicJson } from '../../server/src/features/topics/topic-routes.ts';
-import type { ClusterNodes } from '../support/cluster-nodes.ts';
+import type { ShardJson, TopicJson } from '../../../server/src/features/topics/topic-routes.ts';
+import type { ClusterNodes } from '../../support/cluster-nodes.ts';
 
 const COUNTERS = {
   'segments sealed': /^robust_segment_rolls_total\b/,

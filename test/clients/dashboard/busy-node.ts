@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { connectAsync } from 'mqtt';
-import { ServerProcess } from '../support/server-process.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 
 /** Starts a real node, with a Kafka producer continuously writing to `orders` and an MQTT client to `sensors/+`. */
 export async function startBusyNode(sets: readonly string[] = []) {

@@ -3,8 +3,8 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { until } from '../support/wait.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { until } from '../../support/wait.ts';
 import { POLL_OPTIONS, startPage } from './browser-page.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'robust-dashboard-'));

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { configIn } from '../../server/test/node-fixture.ts';
-import { EXAMPLE, ROOT, StompClient } from '../../server/test/stomp/stomp-client.ts';
-import { ServerProcess } from '../support/server-process.ts';
+import { EXAMPLE, ROOT, StompClient } from '../../../server/test/protocols/stomp/stomp-client.ts';
+import { configIn } from '../../../server/test/support/node-fixture.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 import { startPage } from './browser-page.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'robust-dashboard-'));

@@ -2,9 +2,9 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { connectionTo, withStore } from '../../server/test/engine-stores.ts';
-import { command } from '../../server/test/node-fixture.ts';
-import { ServerProcess } from '../support/server-process.ts';
+import { connectionTo, withStore } from '../../../server/test/support/engine-stores.ts';
+import { command } from '../../../server/test/support/node-fixture.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 import { POLL_OPTIONS, startPage } from './browser-page.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'robust-dashboard-'));

@@ -2,8 +2,8 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { urlOf, withNode } from '../../server/test/node-fixture.ts';
-import { ServerProcess } from '../support/server-process.ts';
+import { urlOf, withNode } from '../../../server/test/support/node-fixture.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 import { MARKUP, POLL_OPTIONS, startPage } from './browser-page.ts';
 
 const data = await mkdtemp(join(tmpdir(), 'robust-dashboard-'));

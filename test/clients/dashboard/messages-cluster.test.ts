@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connectAsync } from 'mqtt';
 import { afterAll, expect, test } from 'vitest';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
 import { POLL_OPTIONS, startPage } from './browser-page.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'robust-messages-'));

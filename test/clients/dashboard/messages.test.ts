@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import amqp from 'amqplib';
 import { Kafka, logLevel } from 'kafkajs';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { basicLogin, startMessageNode } from '../support/message-node.ts';
+import { basicLogin, startMessageNode } from '../../support/message-node.ts';
 import { MARKUP, POLL_OPTIONS, startPage } from './browser-page.ts';
 
 const node = await startMessageNode();

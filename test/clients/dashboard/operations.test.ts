@@ -3,8 +3,8 @@ import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeEach, expect, test } from 'vitest';
-import { commitOffsets } from '../support/commit-offsets.ts';
-import { ServerProcess } from '../support/server-process.ts';
+import { commitOffsets } from '../../support/commit-offsets.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 import { MARKUP, POLL_OPTIONS, startPage } from './browser-page.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'robust-dashboard-'));

@@ -4,10 +4,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
-import { inFolder } from '../../server/test/node-fixture.ts';
-import { metricNamesInSource, ROOT } from '../../tools/docs/docs.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { freePort } from '../support/free-port.ts';
+import { inFolder } from '../../../server/test/support/node-fixture.ts';
+import { metricNamesInSource, ROOT } from '../../../tools/docs/docs.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { freePort } from '../../support/free-port.ts';
 import { startBusyNode } from './busy-node.ts';
 
 const BIN = join(ROOT, '.cache/prometheus/usr/bin');

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { connect } from 'amqplib';
 import avsc from 'avsc';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { backlogsAt, commitOffset, fill } from '../../server/test/backlogs.ts';
-import { ServerProcess } from '../support/server-process.ts';
+import { backlogsAt, commitOffset, fill } from '../../../server/test/support/backlogs.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 import { MARKUP, POLL_OPTIONS, startPage } from './browser-page.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'robust-dashboard-'));

@@ -2,7 +2,7 @@
 import { holdAnnotations } from '@robustmq/core/internal';
 import avsc from 'avsc';
 import { afterAll, expect, test } from 'vitest';
-import { DAY_MS, HOUR_MS, PASSWORD, startPlantedNode, THREE_TIERS } from '../../server/test/planted-node.ts';
+import { DAY_MS, HOUR_MS, PASSWORD, startPlantedNode, THREE_TIERS } from '../../../server/test/support/planted-node.ts';
 import { MARKUP, POLL_OPTIONS, startPage } from './browser-page.ts';
 
 const node = await startPlantedNode();

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { afterAll, expect, test } from 'vitest';
-import { tablesAt } from '../../server/test/table-fixture.ts';
-import { ServerProcess } from '../support/server-process.ts';
+import { tablesAt } from '../../../server/test/support/table-fixture.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 import { POLL_OPTIONS, startPage } from './browser-page.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'robust-dashboard-'));

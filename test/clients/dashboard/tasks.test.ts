@@ -3,9 +3,9 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import avro from 'avsc';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { command, inFolder, urlOf, withNode } from '../../server/test/node-fixture.ts';
-import { freePort } from '../support/free-port.ts';
-import { ServerProcess } from '../support/server-process.ts';
+import { command, inFolder, urlOf, withNode } from '../../../server/test/support/node-fixture.ts';
+import { freePort } from '../../support/free-port.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 import { MARKUP, POLL_OPTIONS, startPage } from './browser-page.ts';
 import { startBusyNode } from './busy-node.ts';
 

@@ -2,8 +2,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { command } from '../../server/test/node-fixture.ts';
-import { ServerProcess } from '../support/server-process.ts';
+import { command } from '../../../server/test/support/node-fixture.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 import { POLL_OPTIONS, startPage } from './browser-page.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'robust-dashboard-'));

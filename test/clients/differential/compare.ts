@@ -1,5 +1,5 @@
 /** Plays a batch of scenarios on two brokers, compares the transcripts, and shrinks a scenario that differs. */
-import { inTime } from '../support/wait.ts';
+import { inTime } from '../../support/wait.ts';
 import type { Protocol, Transcript } from './protocol.ts';
 import type { FaultTarget, Target } from './targets.ts';
 

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '@robustmq/core/testing';
-import { seed as defaultSeed } from '../support/seeds.ts';
+import { seed as defaultSeed } from '../../support/seeds.ts';
 import { againstOriginal, type Comparison, type Steps, shrink, throughFault } from './compare.ts';
 import type { Interrupt, Protocol } from './protocol.ts';
 import { startCluster, startNode, startOriginal, type Target } from './targets.ts';

@@ -2,9 +2,9 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { freePorts } from '../support/free-port.ts';
-import { ServerProcess } from '../support/server-process.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { freePorts } from '../../support/free-port.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 import type { Protocol } from './protocol.ts';
 
 export interface Target {

@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 
 const run = promisify(execFile);
-const BIN = join(import.meta.dirname, '../../bin/robust-server');
+const BIN = join(import.meta.dirname, '../../../bin/robust-server');
 
 /**
  * Scripts that print the result of pressing TAB on a line: the completions in bash and fish, and the completed line in

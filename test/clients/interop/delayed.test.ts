@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { Clients } from '../support/clients.ts';
-import { ServerProcess } from '../support/server-process.ts';
-import { eventually } from '../support/wait.ts';
+import { Clients } from '../../support/clients.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { eventually } from '../../support/wait.ts';
 
 const run = promisify(execFile);
 

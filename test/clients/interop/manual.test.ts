@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { codeBlocksOf, onLoopback } from '../support/manual-section.ts';
-import { BIN, ServerProcess } from '../support/server-process.ts';
+import { codeBlocksOf, onLoopback } from '../../support/manual-section.ts';
+import { BIN, ServerProcess } from '../../support/server-process.ts';
 
 const run = promisify(execFile);
 const timeout = 120_000;

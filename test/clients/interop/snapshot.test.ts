@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { systemClock, systemRandom } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
-import { Bucket } from '../../engines/objects/test/support/bucket.ts';
-import { HttpStore, type WireRequest } from '../../engines/s3/test/support/http-store.ts';
-import { command, inFolder } from '../../server/test/node-fixture.ts';
-import { Clients } from '../support/clients.ts';
-import { ServerProcess } from '../support/server-process.ts';
+import { Bucket } from '../../../engines/objects/test/support/bucket.ts';
+import { HttpStore, type WireRequest } from '../../../engines/s3/test/support/http-store.ts';
+import { command, inFolder } from '../../../server/test/support/node-fixture.ts';
+import { Clients } from '../../support/clients.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 
 const run = promisify(execFile);
-const BIN = join(import.meta.dirname, '../../bin/robust-server');
+const BIN = join(import.meta.dirname, '../../../bin/robust-server');
 const numbers = (from: number, to: number): string[] => Array.from({ length: to - from }, (_, i) => `n${from + i}`);
 
 test('kill -9 leaves no partial snapshot or restore; kcat and mosquitto resume where they were', () =>

@@ -4,9 +4,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { Clients } from '../support/clients.ts';
-import { ServerProcess } from '../support/server-process.ts';
-import { eventually } from '../support/wait.ts';
+import { Clients } from '../../support/clients.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { eventually } from '../../support/wait.ts';
 
 test('publish with MQTT, read with Kafka, move the topic while both run, read as a group, kill -9, and nothing acknowledged is gone', async () => {
   const data = await mkdtemp(join(tmpdir(), 'robust-tour-'));

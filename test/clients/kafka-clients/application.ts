@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { kafkaJars } from '../support/servers/apache-kafka.ts';
-import { Daemon } from '../support/servers/daemon.ts';
+import { kafkaJars } from '../../support/servers/apache-kafka.ts';
+import { Daemon } from '../../support/servers/daemon.ts';
 import { BUILD_DIR, SMALL_JVM } from './program.ts';
 
 /** Long enough for a kill to find the transaction open. */

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { kafkaJars } from '../support/servers/apache-kafka.ts';
+import { kafkaJars } from '../../support/servers/apache-kafka.ts';
 import { Kcat } from './kcat.ts';
 import { BUILD_DIR, type Program, SMALL_JVM, startProgram } from './program.ts';
 

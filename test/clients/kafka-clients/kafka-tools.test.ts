@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } from 'vitest';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
 import { startJava } from './clients.ts';
 import type { Program } from './program.ts';
 

@@ -5,13 +5,13 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { connectionTo, withStore } from '../../server/test/engine-stores.ts';
-import { freePort } from '../support/free-port.ts';
-import { ServerProcess } from '../support/server-process.ts';
+import { connectionTo, withStore } from '../../../server/test/support/engine-stores.ts';
+import { freePort } from '../../support/free-port.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 import { wordCount } from './application.ts';
 import { Broker } from './broker.ts';
 
-const BIN = join(import.meta.dirname, '../../bin/robust-server');
+const BIN = join(import.meta.dirname, '../../../bin/robust-server');
 const TOPICS = ['lines', 'counts', 'words-KSTREAM-AGGREGATE-STATE-STORE-0000000003-changelog'];
 const WITHIN_MS = 20_000;
 

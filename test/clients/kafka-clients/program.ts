@@ -32,7 +32,7 @@ export interface Program {
 }
 
 /** Where `tools/install/kafka-clients.sh` puts the built programs and their dependencies. */
-export const BUILD_DIR: string = join(import.meta.dirname, '../../.cache/kafka-clients');
+export const BUILD_DIR: string = join(import.meta.dirname, '../../../.cache/kafka-clients');
 
 export const SMALL_JVM: readonly string[] = ['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
 

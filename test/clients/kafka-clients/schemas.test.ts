@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePort } from '../support/free-port.ts';
-import { ServerProcess } from '../support/server-process.ts';
-import { kafkaJars } from '../support/servers/apache-kafka.ts';
+import { freePort } from '../../support/free-port.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { kafkaJars } from '../../support/servers/apache-kafka.ts';
 import { BUILD_DIR, SMALL_JVM } from './program.ts';
 
 /**

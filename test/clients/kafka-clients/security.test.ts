@@ -2,12 +2,12 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { ServerProcess } from '../support/server-process.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 import { CLIENTS, type Login, startJava } from './clients.ts';
 import { read } from './group-reading.ts';
 
 const ALL_CLIENTS = Object.values(CLIENTS).flat();
-const pem = (name: string): string => join(import.meta.dirname, `../certificates/${name}.pem`);
+const pem = (name: string): string => join(import.meta.dirname, `../../support/certificates/${name}.pem`);
 const validLogin = { user: 'admin', password: 'pencil', authority: pem('authority') };
 
 /** Generous, because several JVMs run at once on a machine that may be busy. */

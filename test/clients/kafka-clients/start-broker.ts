@@ -2,9 +2,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestProject } from 'vitest/node';
-import { freePort } from '../support/free-port.ts';
-import { ServerProcess } from '../support/server-process.ts';
-import { type ApacheKafka, startApacheKafka } from '../support/servers/apache-kafka.ts';
+import { freePort } from '../../support/free-port.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { type ApacheKafka, startApacheKafka } from '../../support/servers/apache-kafka.ts';
 
 declare module 'vitest' {
   interface ProvidedContext {

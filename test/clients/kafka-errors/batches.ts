@@ -1,5 +1,5 @@
 import { type BatchHeader, readHeader, writeCrc, writeHeader } from '@robustmq/core';
-import { type EncodeOptions, encodeBatch } from '../../core/src/batch/records.ts';
+import { type EncodeOptions, encodeBatch } from '../../../core/src/batch/records.ts';
 
 /** Encodes a batch of one record, which has a key by default. */
 export function oneRecord(

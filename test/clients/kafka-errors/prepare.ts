@@ -1,4 +1,4 @@
-import { ERRORS } from '../../brokers/kafka/src/error-codes.ts';
+import { ERRORS } from '../../../brokers/kafka/src/error-codes.ts';
 import { oneRecord } from './batches.ts';
 import type { RawBrokerClient } from './raw-broker-client.ts';
 import type { Member, Message, Prepared } from './wrong-request.ts';

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { apis } from '../../brokers/kafka/src/api/registry.ts';
-import { ERRORS } from '../../brokers/kafka/src/error-codes.ts';
-import { decodeResponse } from '../../brokers/kafka/test/support/core-client.ts';
-import { RawClient } from '../../brokers/kafka/test/support/raw-client.ts';
+import { apis } from '../../../brokers/kafka/src/api/registry.ts';
+import { ERRORS } from '../../../brokers/kafka/src/error-codes.ts';
+import { decodeResponse } from '../../../brokers/kafka/test/support/core-client.ts';
+import { RawClient } from '../../../brokers/kafka/test/support/raw-client.ts';
 import type { Message, Prepared, WrongRequest } from './wrong-request.ts';
 
 const TIMEOUT_MS = 20_000;

@@ -6,15 +6,15 @@ import { join } from 'node:path';
 import { shardOf } from '@robustmq/broker-common';
 import kafkajs from 'kafkajs';
 import { onTestFailed, onTestFinished, test } from 'vitest';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { freePort } from '../../support/free-port.ts';
+import { codeBlocksOf, onLoopback } from '../../support/manual-section.ts';
+import { Daemon } from '../../support/servers/daemon.ts';
+import { until } from '../../support/wait.ts';
 import { startRobust } from '../kafka-clients/start-broker.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { freePort } from '../support/free-port.ts';
-import { codeBlocksOf, onLoopback } from '../support/manual-section.ts';
-import { Daemon } from '../support/servers/daemon.ts';
-import { until } from '../support/wait.ts';
 
 /** Installed by tools/install/burrow.sh. */
-const BURROW = join(import.meta.dirname, '../../.cache/burrow/usr/bin/Burrow');
+const BURROW = join(import.meta.dirname, '../../../.cache/burrow/usr/bin/Burrow');
 const topic = 'orders';
 const PARTITIONS = [0, 1, 2];
 /**

@@ -1,6 +1,6 @@
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { ServerProcess } from '../support/server-process.ts';
-import { startApacheKafka } from '../support/servers/apache-kafka.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { startApacheKafka } from '../../support/servers/apache-kafka.ts';
 import type { Cluster } from './test-runner.ts';
 
 export interface Broker {

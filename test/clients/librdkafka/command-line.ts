@@ -1,6 +1,6 @@
 import { chmod, mkdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { kafkaJars } from '../support/servers/apache-kafka.ts';
+import { kafkaJars } from '../../support/servers/apache-kafka.ts';
 
 const TOOLS = {
   'kafka-topics.sh': 'org.apache.kafka.tools.TopicCommand',

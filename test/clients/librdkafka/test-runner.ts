@@ -56,7 +56,7 @@ export class TestRunner {
 
   /** @param directory where the tests may write */
   static async open(directory: string): Promise<TestRunner> {
-    const installer = join(import.meta.dirname, '../../tools/install/librdkafka.sh');
+    const installer = join(import.meta.dirname, '../../../tools/install/librdkafka.sh');
     const version = /^package=.*@(.*)$/m.exec(readFileSync(installer, 'utf8'))?.[1] ?? '';
     const home = join(process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'), 'librdkafka', version);
     if (!existsSync(join(home, 'java')))

@@ -2,13 +2,13 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import kafkajs from 'kafkajs';
 import { expect, onTestFailed, onTestFinished, test } from 'vitest';
+import { codeBlocksOf, onLoopback } from '../../support/manual-section.ts';
+import { kafkaJars, startApacheKafka } from '../../support/servers/apache-kafka.ts';
+import { Daemon } from '../../support/servers/daemon.ts';
+import { until } from '../../support/wait.ts';
 import { connectKafka } from '../access/kafka-client.ts';
 import { SMALL_JVM } from '../kafka-clients/program.ts';
 import { startRobust } from '../kafka-clients/start-broker.ts';
-import { codeBlocksOf, onLoopback } from '../support/manual-section.ts';
-import { kafkaJars, startApacheKafka } from '../support/servers/apache-kafka.ts';
-import { Daemon } from '../support/servers/daemon.ts';
-import { until } from '../support/wait.ts';
 import { Terminal } from './terminal.ts';
 
 const SCRIPTS = {

@@ -2,11 +2,11 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import amqp from 'amqplib';
 import { expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../support/free-port.ts';
-import { codeBlocksOf, onLoopback } from '../support/manual-section.ts';
-import { ServerProcess } from '../support/server-process.ts';
-import { startRabbitMq } from '../support/servers/rabbitmq.ts';
-import { until } from '../support/wait.ts';
+import { freePort } from '../../support/free-port.ts';
+import { codeBlocksOf, onLoopback } from '../../support/manual-section.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { startRabbitMq } from '../../support/servers/rabbitmq.ts';
+import { until } from '../../support/wait.ts';
 import { Terminal } from './terminal.ts';
 
 const PASSWORD = 'the-old-password';

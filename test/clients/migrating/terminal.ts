@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
-import { BIN } from '../support/server-process.ts';
+import { BIN } from '../../support/server-process.ts';
 
 /** An empty folder in which a test runs the manual's commands, with `robust-server` on the PATH. */
 export class Terminal {

@@ -1,13 +1,13 @@
 import { join } from 'node:path';
 import { expect, onTestFailed, onTestFinished, test } from 'vitest';
+import { freePort } from '../../support/free-port.ts';
+import { codeBlocksOf, onLoopback } from '../../support/manual-section.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { kafkaJars, startApacheKafka } from '../../support/servers/apache-kafka.ts';
 import { connectKafka } from '../access/kafka-client.ts';
 import { Refused } from '../access/row.ts';
 import { SMALL_JVM } from '../kafka-clients/program.ts';
 import { Terminal } from '../migrating/terminal.ts';
-import { freePort } from '../support/free-port.ts';
-import { codeBlocksOf, onLoopback } from '../support/manual-section.ts';
-import { ServerProcess } from '../support/server-process.ts';
-import { kafkaJars, startApacheKafka } from '../support/servers/apache-kafka.ts';
 import { positionsOf } from './readers.ts';
 import { PASSWORD, pem, securitySettings } from './secured-kafka.ts';
 import { keys, Writer } from './writer.ts';

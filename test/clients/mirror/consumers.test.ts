@@ -1,11 +1,11 @@
 import { systemClock, systemRandom } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
-import { encodeSubscription } from '../../brokers/kafka/src/groups/consumer-protocol.ts';
-import { activeConsumers } from '../../brokers/kafka/src/mirror/active-consumers.ts';
-import { SourceClient } from '../../brokers/kafka/src/mirror/client/source-client.ts';
-import { comparePositions } from '../../brokers/kafka/src/mirror/compare-positions.ts';
-import { clientOf } from '../../brokers/kafka/test/mirror/group-client.ts';
-import { Side, sourceAt, startMirror } from '../../brokers/kafka/test/mirror/sides.ts';
+import { encodeSubscription } from '../../../brokers/kafka/src/groups/consumer-protocol.ts';
+import { activeConsumers } from '../../../brokers/kafka/src/mirror/active-consumers.ts';
+import { SourceClient } from '../../../brokers/kafka/src/mirror/client/source-client.ts';
+import { comparePositions } from '../../../brokers/kafka/src/mirror/compare-positions.ts';
+import { clientOf } from '../../../brokers/kafka/test/mirror/group-client.ts';
+import { Side, sourceAt, startMirror } from '../../../brokers/kafka/test/mirror/sides.ts';
 import { startSource } from './sides.ts';
 import { keys, Writer } from './writer.ts';
 

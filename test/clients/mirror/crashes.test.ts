@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { ENGINES, Stores } from '../matrix/engines.ts';
-import type { ClusterNodes } from '../support/cluster-nodes.ts';
-import type { ApacheKafka } from '../support/servers/apache-kafka.ts';
-import { until } from '../support/wait.ts';
+import { ENGINES, Stores } from '../../faults/matrix/engines.ts';
+import type { ClusterNodes } from '../../support/cluster-nodes.ts';
+import type { ApacheKafka } from '../../support/servers/apache-kafka.ts';
+import { until } from '../../support/wait.ts';
 import { whileWriting } from './load.ts';
 import { Logs } from './logs.ts';
 import { following, mirrorsOf, promoteEventually, startNodes, startSource } from './sides.ts';

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { Clients } from '../support/clients.ts';
-import { startApacheKafkaCluster } from '../support/servers/apache-kafka.ts';
-import { eventually } from '../support/wait.ts';
+import { Clients } from '../../support/clients.ts';
+import { startApacheKafkaCluster } from '../../support/servers/apache-kafka.ts';
+import { eventually } from '../../support/wait.ts';
 import { untilEqual } from './logs.ts';
 import { positionsOf, recordsOf } from './readers.ts';
 import { following, mirrorsOf, startNodes } from './sides.ts';

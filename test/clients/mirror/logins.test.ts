@@ -1,7 +1,7 @@
 import { pbkdf2Sync } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
-import { freePort } from '../support/free-port.ts';
-import { startApacheKafka } from '../support/servers/apache-kafka.ts';
+import { freePort } from '../../support/free-port.ts';
+import { startApacheKafka } from '../../support/servers/apache-kafka.ts';
 import { untilEqual } from './logs.ts';
 import { positionsOf, recordsOf } from './readers.ts';
 import { MECHANISMS, PASSWORD, pem, securitySettings } from './secured-kafka.ts';

@@ -1,5 +1,5 @@
 import { expect } from 'vitest';
-import { until } from '../support/wait.ts';
+import { until } from '../../support/wait.ts';
 import { type Isolation, positionsOf, recordsOf } from './readers.ts';
 import { keys, Writer } from './writer.ts';
 

@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { timedBatch } from '../../brokers/kafka/test/mirror/raw-records.ts';
-import { Side, startMirror } from '../../brokers/kafka/test/mirror/sides.ts';
-import { startApacheKafka } from '../support/servers/apache-kafka.ts';
-import { until } from '../support/wait.ts';
+import { timedBatch } from '../../../brokers/kafka/test/mirror/raw-records.ts';
+import { Side, startMirror } from '../../../brokers/kafka/test/mirror/sides.ts';
+import { startApacheKafka } from '../../support/servers/apache-kafka.ts';
+import { until } from '../../support/wait.ts';
 import { untilEqual } from './logs.ts';
 import { recordsOf } from './readers.ts';
 import { Writer } from './writer.ts';

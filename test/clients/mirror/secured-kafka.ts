@@ -5,7 +5,7 @@ export const MECHANISMS = { plain: 'PLAIN', sha256: 'SCRAM-SHA-256', sha512: 'SC
 export const PASSWORD = 'a-test-password';
 
 export function pem(name: string): string {
-  return join(import.meta.dirname, `../certificates/${name}.pem`);
+  return join(import.meta.dirname, `../../support/certificates/${name}.pem`);
 }
 
 export function securitySettings(): Record<string, string> {

@@ -2,10 +2,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFailed, onTestFinished } from 'vitest';
-import type { MirrorJson } from '../../server/src/features/mirror/mirror-json.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { type ApacheKafka, startApacheKafka } from '../support/servers/apache-kafka.ts';
-import { until } from '../support/wait.ts';
+import type { MirrorJson } from '../../../server/src/features/mirror/mirror-json.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { type ApacheKafka, startApacheKafka } from '../../support/servers/apache-kafka.ts';
+import { until } from '../../support/wait.ts';
 
 export const SOURCE_SETTINGS = {
   'auto.create.topics.enable': false,

@@ -1,6 +1,6 @@
 import { type EncodeOptions, encodeBatch } from '@robustmq/core/batch';
+import { until } from '../../support/wait.ts';
 import { connectKafka } from '../access/kafka-client.ts';
-import { until } from '../support/wait.ts';
 
 interface SendOptions extends EncodeOptions {
   readonly partition?: number;

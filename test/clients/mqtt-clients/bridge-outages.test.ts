@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { BridgeSite, bridgesSetting, Link, numbered, Watcher } from '../support/bridge-site.ts';
-import { seed } from '../support/seeds.ts';
-import { startMosquitto } from '../support/servers/mosquitto.ts';
-import { eventually } from '../support/wait.ts';
+import { BridgeSite, bridgesSetting, Link, numbered, Watcher } from '../../support/bridge-site.ts';
+import { seed } from '../../support/seeds.ts';
+import { startMosquitto } from '../../support/servers/mosquitto.ts';
+import { eventually } from '../../support/wait.ts';
 
 const [ROUNDS, PER_NAME] = [16, 10];
 const NAMES = ['out/a', 'out/b'];

@@ -4,9 +4,9 @@ import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
-import { BridgeSite, bridgesSetting, Link, Watcher } from '../support/bridge-site.ts';
-import { seed } from '../support/seeds.ts';
-import { startMosquitto } from '../support/servers/mosquitto.ts';
+import { BridgeSite, bridgesSetting, Link, Watcher } from '../../support/bridge-site.ts';
+import { seed } from '../../support/seeds.ts';
+import { startMosquitto } from '../../support/servers/mosquitto.ts';
 
 const DIRECTIONS = ['in', 'out', 'both'];
 const OUTAGES = ['link', 'hub restart', 'hub without its data', 'edge restart', 'edge crash'];

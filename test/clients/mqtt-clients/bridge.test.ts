@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import mqtt from 'mqtt';
 import { afterEach, describe, expect, test } from 'vitest';
-import { startMosquitto } from '../support/servers/mosquitto.ts';
+import { startMosquitto } from '../../support/servers/mosquitto.ts';
 import { type Node, startNode } from './start-node.ts';
 
 /** Longer than a message's round trip over the bridge. */

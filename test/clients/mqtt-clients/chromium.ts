@@ -11,7 +11,7 @@ import { join } from 'node:path';
 /** The path of Debian's Chromium, which `tools/install/mqtt-clients.sh` installs where possible. */
 export const CHROMIUM: string | undefined = ['/usr/bin/chromium'].find(existsSync);
 
-const MQTT_JS = join(import.meta.dirname, '../../node_modules/mqtt/dist/mqtt.min.js');
+const MQTT_JS = join(import.meta.dirname, '../../../node_modules/mqtt/dist/mqtt.min.js');
 const TIMEOUT_MS = 60_000;
 
 /**

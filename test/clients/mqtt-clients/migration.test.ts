@@ -9,11 +9,11 @@ import { connect } from 'node:tls';
 import { promisify } from 'node:util';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { BIN, ServerProcess } from '../support/server-process.ts';
-import { startMosquitto } from '../support/servers/mosquitto.ts';
+import { BIN, ServerProcess } from '../../support/server-process.ts';
+import { startMosquitto } from '../../support/servers/mosquitto.ts';
 
 const run = promisify(execFile);
-const PAGE = readFileSync(join(import.meta.dirname, '../../docs/reference/operations/migrating.md'), 'utf8');
+const PAGE = readFileSync(join(import.meta.dirname, '../../../docs/reference/operations/migrating.md'), 'utf8');
 const SECTION = PAGE.split(/^## /m).find((section) => section.startsWith('From mosquitto')) ?? '';
 const ADMIN_PASSWORD = 'secret-of-the-admin';
 

@@ -1,8 +1,8 @@
 import { globSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { freePort } from '../support/free-port.ts';
-import { Daemon } from '../support/servers/daemon.ts';
+import { freePort } from '../../support/free-port.ts';
+import { Daemon } from '../../support/servers/daemon.ts';
 import { BUILD_DIR } from './program.ts';
 
 const [RED = 'node-red is not installed: run tools/install/mqtt-clients.sh'] = globSync(

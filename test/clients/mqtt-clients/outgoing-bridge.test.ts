@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from 'vitest';
-import { BridgeSite, bridgesSetting, Link, numbered, Watcher } from '../support/bridge-site.ts';
-import { startMosquitto } from '../support/servers/mosquitto.ts';
+import { BridgeSite, bridgesSetting, Link, numbered, Watcher } from '../../support/bridge-site.ts';
+import { startMosquitto } from '../../support/servers/mosquitto.ts';
 
 const opened: { close(): Promise<void> }[] = [];
 

@@ -23,4 +23,4 @@ export interface Message {
 }
 
 /** Where `tools/install/mqtt-clients.sh` puts the built programs and their dependencies. */
-export const BUILD_DIR: string = join(import.meta.dirname, '../../.cache/mqtt-clients');
+export const BUILD_DIR: string = join(import.meta.dirname, '../../../.cache/mqtt-clients');

@@ -4,14 +4,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { ServerProcess } from '../../support/server-process.ts';
 import { startProgram } from '../kafka-clients/program.ts';
-import { ServerProcess } from '../support/server-process.ts';
 import { CHROMIUM, inChromium } from './chromium.ts';
 import { BUILD_DIR } from './program.ts';
 
 const run = promisify(execFile);
 const PYTHON = [join(BUILD_DIR, 'python/bin/python3'), join(import.meta.dirname, 'python/main.py')];
-const pem = (name: string): string => join(import.meta.dirname, `../certificates/${name}.pem`);
+const pem = (name: string): string => join(import.meta.dirname, `../../support/certificates/${name}.pem`);
 const tls = { certificate: pem('server'), key: pem('server-key') };
 const LISTENERS = [{ tls }, { tls: { ...tls, clientAuthorities: pem('authority') } }, { tls, webSocket: true }];
 const [BY_PASSWORD, MUTUAL, WEB_SOCKET] = [0, 1, 2];

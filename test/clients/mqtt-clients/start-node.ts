@@ -2,8 +2,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestProject } from 'vitest/node';
-import { ServerProcess } from '../support/server-process.ts';
-import { startMosquitto } from '../support/servers/mosquitto.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { startMosquitto } from '../../support/servers/mosquitto.ts';
 
 declare module 'vitest' {
   interface ProvidedContext {

@@ -9,8 +9,8 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { ServerProcess } from '../support/server-process.ts';
-import { startMosquitto } from '../support/servers/mosquitto.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { startMosquitto } from '../../support/servers/mosquitto.ts';
 import { EXCEPTIONS } from './exceptions.ts';
 
 interface Run {
@@ -19,7 +19,7 @@ interface Run {
 }
 
 const { values: flags } = parseArgs({ options: { mosquitto: { type: 'boolean', default: false } } });
-const BUILD_DIR = join(import.meta.dirname, '../../.cache/paho-go');
+const BUILD_DIR = join(import.meta.dirname, '../../../.cache/paho-go');
 /** Time limit for all tests together. They take 40 s on an idle machine. */
 const TIMEOUT = '6m';
 /** How many lines of output to show for an unexpected failure. */

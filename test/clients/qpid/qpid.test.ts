@@ -5,7 +5,7 @@ import { beforeAll, inject } from 'vitest';
 import { testSteps } from '../amqp-clients/program.ts';
 import { SMALL_JVM } from '../kafka-clients/program.ts';
 
-const BUILT = join(import.meta.dirname, '../../.cache/qpid');
+const BUILT = join(import.meta.dirname, '../../../.cache/qpid');
 const JAVA = ['java', ...SMALL_JVM, '-cp', `${BUILT}/java/classes:${BUILT}/java/lib/*`, 'Jms'];
 const PYTHON = [`${BUILT}/python/bin/python3`, '-B', join(import.meta.dirname, '../amqp-clients/python/main.py')];
 process.env.PYTHONPATH = import.meta.dirname;

@@ -5,9 +5,9 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { promisify } from 'node:util';
-import { TLS } from '../support/dial.ts';
+import { TLS } from '../../support/dial.ts';
 
-export const INSTALLED: string = join(import.meta.dirname, '../../.cache/quic');
+export const INSTALLED: string = join(import.meta.dirname, '../../../.cache/quic');
 export const GO_CLIENT: string = join(INSTALLED, 'go-client');
 export const QUIC_LISTENER = { port: 0, quic: true, tls: TLS };
 
@@ -20,7 +20,7 @@ export interface QuicClient {
 }
 
 export function pem(name: string): string {
-  return join(import.meta.dirname, `../certificates/${name}.pem`);
+  return join(import.meta.dirname, `../../support/certificates/${name}.pem`);
 }
 
 /** Lets the nodes that this process starts find the library. */
@@ -28,7 +28,7 @@ export function useQuicLibrary(): void {
   process.env.NODE_PATH = join(INSTALLED, 'node_modules');
 }
 
-/** `certificate` names a client certificate in test/certificates. */
+/** `certificate` names a client certificate in test/support/certificates. */
 export async function dialQuic(port: number, { certificate = '', alpn = 'mqtt' } = {}): Promise<QuicClient> {
   const { connectQuic } = createRequire(`${INSTALLED}/`)('@currentspace/http3');
   const session = connectQuic(`127.0.0.1:${port}`, {

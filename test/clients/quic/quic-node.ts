@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll } from 'vitest';
-import { Peer } from '../../brokers/mqtt/test/peer.ts';
-import { ServerProcess } from '../support/server-process.ts';
+import { Peer } from '../../../brokers/mqtt/test/peer.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 import { dialQuic, type QuicClient, useQuicLibrary } from './quic-client.ts';
 
 useQuicLibrary();

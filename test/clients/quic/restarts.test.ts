@@ -3,10 +3,10 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { Peer } from '../../brokers/mqtt/test/peer.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { freePorts } from '../support/free-port.ts';
-import { BIN } from '../support/server-process.ts';
+import { Peer } from '../../../brokers/mqtt/test/peer.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { freePorts } from '../../support/free-port.ts';
+import { BIN } from '../../support/server-process.ts';
 import { QUIC_LISTENER } from './quic-client.ts';
 import { logIn, QuicNode, tempFolder } from './quic-node.ts';
 

@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { PRESENCE_TOPIC, watchEvents } from '../../brokers/mqtt/test/event-watcher.ts';
-import { Peer } from '../../brokers/mqtt/test/peer.ts';
-import { Clients } from '../support/clients.ts';
-import { TLS } from '../support/dial.ts';
+import { PRESENCE_TOPIC, watchEvents } from '../../../brokers/mqtt/test/event-watcher.ts';
+import { Peer } from '../../../brokers/mqtt/test/peer.ts';
+import { Clients } from '../../support/clients.ts';
+import { TLS } from '../../support/dial.ts';
 import { GO_CLIENT, pem, QUIC_LISTENER, runGo } from './quic-client.ts';
 import { dial, logIn, QuicNode, tempFolder } from './quic-node.ts';
 

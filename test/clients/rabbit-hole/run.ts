@@ -9,7 +9,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { ServerProcess } from '../support/server-process.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 import { EXCEPTIONS, NOT_RUN } from './exceptions.ts';
 
 /** An entry of Ginkgo's JSON report. */
@@ -22,7 +22,7 @@ interface Spec {
 }
 
 const { values: flags } = parseArgs({ options: { only: { type: 'string', default: '' } } });
-const TESTS = join(import.meta.dirname, '../../.cache/rabbit-hole-suite/tests');
+const TESTS = join(import.meta.dirname, '../../../.cache/rabbit-hole-suite/tests');
 /** Time limit for all tests together. */
 const TIMEOUT = '4m';
 const SHOWN_CHARACTERS = 400;

@@ -1,10 +1,10 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Clients } from '../support/clients.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { type Ports, ServerProcess } from '../support/server-process.ts';
-import { type RocketPorts, startApacheRocketMq } from '../support/servers/apache-rocketmq.ts';
+import { Clients } from '../../support/clients.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { type Ports, ServerProcess } from '../../support/server-process.ts';
+import { type RocketPorts, startApacheRocketMq } from '../../support/servers/apache-rocketmq.ts';
 
 export interface Broker extends RocketPorts {
   /** In a cluster, the remoting port of a second node. */

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { prepare } from '../support/remoting-wire.ts';
+import { prepare } from '../../support/remoting-wire.ts';
 import { type Broker, startBroker } from './broker.ts';
 import { CLIENTS, type Program, SCENARIOS, startProgram } from './scenarios.ts';
 

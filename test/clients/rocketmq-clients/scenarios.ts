@@ -9,8 +9,8 @@ import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import type { RocketPorts } from '../../support/servers/apache-rocketmq.ts';
 import { SMALL_JVM } from '../kafka-clients/program.ts';
-import type { RocketPorts } from '../support/servers/apache-rocketmq.ts';
 import type { Broker } from './broker.ts';
 
 /** The description of each scenario, and the answer expected from every client. */
@@ -51,7 +51,7 @@ export interface Program {
 }
 
 /** Where `tools/install/rocketmq-clients.sh` puts the built programs and their dependencies. */
-const BUILD_DIR = join(import.meta.dirname, '../../.cache/rocketmq-clients');
+const BUILD_DIR = join(import.meta.dirname, '../../../.cache/rocketmq-clients');
 const COMMON = ['fields', 'tags', 'sql', 'dead', 'fifo', 'delay', 'transactions'] as const;
 
 export const CLIENTS: readonly Client[] = [

@@ -1,7 +1,7 @@
 /** Azurite is a flat account without a Data Lake endpoint, so a reader that needs one fails here. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Azurite, accountSettings, startAzurite } from '../support/servers/azurite.ts';
+import { type Azurite, accountSettings, startAzurite } from '../../support/servers/azurite.ts';
 import type { Row } from './rows.ts';
 import { Site } from './site.ts';
 

@@ -1,7 +1,7 @@
 /** The azure engine, with table addresses in the form that a real account has. Their host is still loopback. */
 import type { EngineDefinition } from '@robustmq/core';
 import azure, { type AzureSettings } from '@robustmq/engine-azure';
-import { tableLocation } from '../../engines/azure/src/table-location.ts';
+import { tableLocation } from '../../../engines/azure/src/table-location.ts';
 
 const engine: EngineDefinition<AzureSettings> = {
   ...azure,

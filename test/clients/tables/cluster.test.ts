@@ -1,6 +1,6 @@
 /** Three nodes write a table to MinIO, while the nodes and MinIO fail in turn. */
 import { expect, onTestFinished, test } from 'vitest';
-import { type S3Server, startMinio } from '../support/servers/s3-server.ts';
+import { type S3Server, startMinio } from '../../support/servers/s3-server.ts';
 import { startFaultProxy } from './fault-proxy.ts';
 import { Load, TOPIC } from './load.ts';
 import { READING_FILTERS, registerReadings } from './readings.ts';

@@ -1,6 +1,6 @@
-import { s3Proxy } from '../support/servers/s3-proxy.ts';
-import type { S3Server } from '../support/servers/s3-server.ts';
-import { inTime } from '../support/wait.ts';
+import { s3Proxy } from '../../support/servers/s3-proxy.ts';
+import type { S3Server } from '../../support/servers/s3-server.ts';
+import { inTime } from '../../support/wait.ts';
 import type { S3Access } from './python-clients.ts';
 
 export interface FaultProxy {

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '@robustmq/core/testing';
-import { seed } from '../support/seeds.ts';
-import { until } from '../support/wait.ts';
+import { seed } from '../../support/seeds.ts';
+import { until } from '../../support/wait.ts';
 import type { ReadingWriter } from './readings.ts';
 import { DAY_MS, midnight } from './rows.ts';
 import type { Site } from './site.ts';

@@ -1,7 +1,7 @@
 /** Runs the examples of the README and the manual, and the query that `table describe` prints. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { codeBlocksOf } from '../support/manual-section.ts';
-import { type S3Server, startMinio } from '../support/servers/s3-server.ts';
+import { codeBlocksOf } from '../../support/manual-section.ts';
+import { type S3Server, startMinio } from '../../support/servers/s3-server.ts';
 import { Site } from './site.ts';
 
 let minio: S3Server;

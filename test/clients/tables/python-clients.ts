@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import type { S3Server } from '../support/servers/s3-server.ts';
+import type { S3Server } from '../../support/servers/s3-server.ts';
 
-export const READERS_DIR: string = join(import.meta.dirname, '../../.cache/table-readers');
+export const READERS_DIR: string = join(import.meta.dirname, '../../../.cache/table-readers');
 /** The readers see neither the user's cloud credentials nor their settings, and ask no metadata service. */
 export const READERS_ENV: Readonly<NodeJS.ProcessEnv> = {
   PATH: `${join(READERS_DIR, 'bin')}${delimiter}${process.env.PATH}`,

@@ -1,7 +1,7 @@
 /** Tables without a schema, on one node and in its data directory. */
 import amqp from 'amqplib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { RemotingWire } from '../support/remoting-wire.ts';
+import { RemotingWire } from '../../support/remoting-wire.ts';
 import { CODECS, midnight, type NewRecord, sqlOf } from './rows.ts';
 import { READERS, Site } from './site.ts';
 

@@ -5,9 +5,9 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import type { LoadedTable, TableDescription } from '@robustmq/tables';
 import { expect } from 'vitest';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { BIN } from '../support/server-process.ts';
-import { eventually, until } from '../support/wait.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { BIN } from '../../support/server-process.ts';
+import { eventually, until } from '../../support/wait.ts';
 import { PythonClients, READERS_ENV, type S3Access, type TableAddress } from './python-clients.ts';
 import { comparable, expectedRow, type Filter, matches, type NewRecord, type Row, sqlOf } from './rows.ts';
 

@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { until } from '../support/wait.ts';
+import { until } from '../../support/wait.ts';
 import { READING_FILTERS, registerReadings } from './readings.ts';
 import { midnight } from './rows.ts';
 import { Site } from './site.ts';

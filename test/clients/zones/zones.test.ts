@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { until } from '../../support/wait.ts';
 import { Broker } from '../kafka-clients/broker.ts';
 import { CLIENTS, type Client } from '../kafka-clients/clients.ts';
 import { read } from '../kafka-clients/group-reading.ts';
 import type { Program } from '../kafka-clients/program.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { until } from '../support/wait.ts';
 
 const PARTITIONS = 12;
 

@@ -4,14 +4,14 @@
  */
 import { parseArgs } from 'node:util';
 import type { BrokerContext } from '@robustmq/core';
-import { AmqpBroker } from '../../brokers/amqp/src/broker.ts';
-import type { VirtualHosts } from '../../brokers/amqp/src/model/port.ts';
-import { openQueueStore } from '../../brokers/amqp/src/queue/store.ts';
-import type { AmqpSettings } from '../../brokers/amqp/src/settings.ts';
-import { openVirtualHosts } from '../../brokers/amqp/src/topology/virtual-hosts.ts';
-import { fuzz } from '../../brokers/amqp/test/v091/fuzz.ts';
-import { withNode } from '../../server/test/node-fixture.ts';
-import { seed as defaultSeed } from '../support/seeds.ts';
+import { AmqpBroker } from '../../../brokers/amqp/src/broker.ts';
+import type { VirtualHosts } from '../../../brokers/amqp/src/model/port.ts';
+import { openQueueStore } from '../../../brokers/amqp/src/queue/store.ts';
+import type { AmqpSettings } from '../../../brokers/amqp/src/settings.ts';
+import { openVirtualHosts } from '../../../brokers/amqp/src/topology/virtual-hosts.ts';
+import { fuzz } from '../../../brokers/amqp/test/v091/fuzz.ts';
+import { withNode } from '../../../server/test/support/node-fixture.ts';
+import { seed as defaultSeed } from '../../support/seeds.ts';
 
 const { values } = parseArgs({
   options: {

@@ -5,7 +5,7 @@ import amqplib from 'amqplib';
 import kafkajs from 'kafkajs';
 import mqttjs, { type MqttClient } from 'mqtt';
 import { Producer, SimpleConsumer } from 'rocketmq-client-nodejs';
-import { CODES, messagesOf, RemotingWire } from '../support/remoting-wire.ts';
+import { CODES, messagesOf, RemotingWire } from '../../support/remoting-wire.ts';
 import type { Clients } from './flow.ts';
 import { LOGIN, MAX_BACKLOG, type Site } from './site.ts';
 

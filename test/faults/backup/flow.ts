@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { inTime, until } from '../support/wait.ts';
+import { inTime, until } from '../../support/wait.ts';
 import type { Site } from './site.ts';
 
 const SEND_PAUSE_MS = 400;

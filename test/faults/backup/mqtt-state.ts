@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { until } from '../support/wait.ts';
+import { until } from '../../support/wait.ts';
 import { mqttClient } from './clients.ts';
 import type { Site } from './site.ts';
 

@@ -8,8 +8,8 @@ import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { startMinio } from '../support/servers/s3-server.ts';
-import { eventually } from '../support/wait.ts';
+import { startMinio } from '../../support/servers/s3-server.ts';
+import { eventually } from '../../support/wait.ts';
 import { amqp, kafka, mqtt, rocketmqGrpc, rocketmqRemoting } from './clients.ts';
 import { type Disaster, Flow } from './flow.ts';
 import { checkMqttState, leaveMqttState } from './mqtt-state.ts';
@@ -18,7 +18,7 @@ import { checkTable, leaveOldRow } from './table.ts';
 import { checkCounts, untilCounting, wordCountOn } from './word-count.ts';
 
 const everyMs = 1000 * Number(parseArgs({ options: { every: { type: 'string', default: '60' } } }).values.every);
-const folder = join(import.meta.dirname, '../../.cache/backup');
+const folder = join(import.meta.dirname, '../../../.cache/backup');
 process.removeAllListeners('warning'); // kafkajs computes a negative timeout now and then
 // without this, a client library could end the process and leave the servers running
 process.on('uncaughtException', (error) => fail('a client', error));

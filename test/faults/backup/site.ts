@@ -1,10 +1,10 @@
 import { execFile } from 'node:child_process';
 import { rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { BIN } from '../support/server-process.ts';
-import { until } from '../support/wait.ts';
-import type { S3Access } from '../tables/python-clients.ts';
+import type { S3Access } from '../../clients/tables/python-clients.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { BIN } from '../../support/server-process.ts';
+import { until } from '../../support/wait.ts';
 
 /** This user is not in the configuration, so only the snapshot can bring it back. */
 export const LOGIN = { username: 'app', password: 'the-password-of-app' } as const;

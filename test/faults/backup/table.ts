@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { TableDescription } from '@robustmq/tables';
-import { until } from '../support/wait.ts';
-import { PythonClients } from '../tables/python-clients.ts';
+import { PythonClients } from '../../clients/tables/python-clients.ts';
+import { until } from '../../support/wait.ts';
 import { kafkaOf } from './clients.ts';
 import { LOGIN, type Site } from './site.ts';
 

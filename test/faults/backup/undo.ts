@@ -5,18 +5,18 @@
 import assert from 'node:assert/strict';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { startJava } from '../kafka-clients/clients.ts';
-import type { Program } from '../kafka-clients/program.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { startMinio } from '../support/servers/s3-server.ts';
-import { until } from '../support/wait.ts';
+import { startJava } from '../../clients/kafka-clients/clients.ts';
+import type { Program } from '../../clients/kafka-clients/program.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { startMinio } from '../../support/servers/s3-server.ts';
+import { until } from '../../support/wait.ts';
 
 const TOPICS = {
   journal: { protocol: 'classic', flags: [] },
   bucket: { protocol: 'consumer', flags: ['--engine', 'lake', '--segment-time', '2s'] },
   archived: { protocol: 'classic', flags: ['--archive-to', 'lake', '--archive-within', '5s'] },
 };
-const folder = join(import.meta.dirname, '../../.cache/undo');
+const folder = join(import.meta.dirname, '../../../.cache/undo');
 await rm(folder, { recursive: true, force: true });
 await mkdir(folder, { recursive: true });
 const minio = await startMinio();

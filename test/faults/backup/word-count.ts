@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { wordCount } from '../kafka-clients/application.ts';
-import type { Daemon } from '../support/servers/daemon.ts';
-import { until } from '../support/wait.ts';
+import { wordCount } from '../../clients/kafka-clients/application.ts';
+import type { Daemon } from '../../support/servers/daemon.ts';
+import { until } from '../../support/wait.ts';
 import { LOGIN, type Site } from './site.ts';
 
 /** It keeps its state directory through each disaster. */

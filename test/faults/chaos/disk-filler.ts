@@ -1,7 +1,7 @@
 import { encodeBatch } from '@robustmq/core';
-import type { ClusterNodes } from '../support/cluster-nodes.ts';
-import { KafkaWire } from '../support/kafka-wire.ts';
-import { until } from '../support/wait.ts';
+import type { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { KafkaWire } from '../../support/kafka-wire.ts';
+import { until } from '../../support/wait.ts';
 
 const SHARDS = [0, 1, 2, 3, 4, 5];
 const VALUE = Buffer.alloc(500_000);

@@ -1,7 +1,7 @@
 import { mkdir } from 'node:fs/promises';
+import { ClusterNodes, type ClusterOptions } from '../../support/cluster-nodes.ts';
+import { until } from '../../support/wait.ts';
 import { History } from '../crash/history.ts';
-import { ClusterNodes, type ClusterOptions } from '../support/cluster-nodes.ts';
-import { until } from '../support/wait.ts';
 import { Workload } from './workload.ts';
 
 /** Small segments and frequent maintenance, so that rolling, merging and deleting are part of the run. */

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { KafkaWire } from '../../support/kafka-wire.ts';
 import type { History } from '../crash/history.ts';
 import type { IdempotentLoad } from '../crash/idempotent-load.ts';
-import type { ClusterNodes } from '../support/cluster-nodes.ts';
-import { KafkaWire } from '../support/kafka-wire.ts';
 
 const POLL_MS = 200;
 const METADATA_TIMEOUT_MS = 1000;

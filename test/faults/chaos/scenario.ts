@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '@robustmq/core';
-import type { ClusterNodes } from '../support/cluster-nodes.ts';
+import type { ClusterNodes } from '../../support/cluster-nodes.ts';
 import type { Disks } from './disks.ts';
 import type { Network } from './network.ts';
 import type { SystemCalls } from './system-calls.ts';

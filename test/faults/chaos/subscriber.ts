@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import mqttPacket from 'mqtt-packet';
+import { dial } from '../../support/dial.ts';
 import { decodePayload } from '../crash/payload.ts';
-import { dial } from '../support/dial.ts';
 
 const CONNECT_TIMEOUT_MS = 3000;
 /** Like a real client, the subscriber disconnects from a node that does not answer its pings. */

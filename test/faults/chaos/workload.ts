@@ -1,11 +1,11 @@
 import { SeededRandom } from '@robustmq/core/testing';
+import type { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { inTime, until } from '../../support/wait.ts';
 import type { History } from '../crash/history.ts';
 import { IdempotentLoad } from '../crash/idempotent-load.ts';
 import type { Load } from '../crash/load.ts';
 import { LogReader } from '../crash/log-reader.ts';
 import { MqttLoad } from '../crash/mqtt-load.ts';
-import type { ClusterNodes } from '../support/cluster-nodes.ts';
-import { inTime, until } from '../support/wait.ts';
 import { OutageMeter, type Outages } from './outage-meter.ts';
 import { Router } from './router.ts';
 import { Subscriber } from './subscriber.ts';

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '@robustmq/core';
 import amqp, { type ConfirmChannel, type Message } from 'amqplib';
-import { trusted } from '../support/dial.ts';
+import { trusted } from '../../support/dial.ts';
 import { STUCK_MS, settled } from './settled.ts';
 
 /** Each queue is stored in the topic of the same name. */

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { encodeBatch, type Random } from '@robustmq/core';
 import mqtt from 'mqtt';
-import { dial } from '../support/dial.ts';
-import { KafkaWire } from '../support/kafka-wire.ts';
+import { dial } from '../../support/dial.ts';
+import { KafkaWire } from '../../support/kafka-wire.ts';
 import { STUCK_MS, settled } from './settled.ts';
 
 export const DELAYED_TOPIC = 'delayed';

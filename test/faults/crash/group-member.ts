@@ -9,8 +9,8 @@ import {
   type Membership,
   type Shard,
   syncGroup,
-} from '../support/group-wire.ts';
-import { KafkaWire } from '../support/kafka-wire.ts';
+} from '../../support/group-wire.ts';
+import { KafkaWire } from '../../support/kafka-wire.ts';
 import type { GroupHistory } from './group-history.ts';
 import type { Load } from './load.ts';
 

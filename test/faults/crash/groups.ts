@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '@robustmq/core';
-import { committedOffset, type Shard } from '../support/group-wire.ts';
-import { KafkaWire } from '../support/kafka-wire.ts';
+import { committedOffset, type Shard } from '../../support/group-wire.ts';
+import { KafkaWire } from '../../support/kafka-wire.ts';
 import { GroupHistory, type GroupViolation } from './group-history.ts';
 import { GroupMember, nameOf } from './group-member.ts';
 import { KafkajsMember } from './kafkajs-member.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { encodeBatch, type Random } from '@robustmq/core';
-import { KafkaWire } from '../support/kafka-wire.ts';
+import { KafkaWire } from '../../support/kafka-wire.ts';
 import type { History } from './history.ts';
 import type { Load } from './load.ts';
 import { encodePayload } from './payload.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Consumer, Kafka, logLevel } from 'kafkajs';
-import { trusted } from '../support/dial.ts';
+import { trusted } from '../../support/dial.ts';
 import type { GroupHistory } from './group-history.ts';
 import { SESSION_TIMEOUT_MS } from './group-member.ts';
 import type { Load } from './load.ts';

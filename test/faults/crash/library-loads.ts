@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Producer as PlatformaticProducer } from '@platformatic/kafka';
 import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
-import { trusted } from '../support/dial.ts';
+import { trusted } from '../../support/dial.ts';
 import type { Guarantee, History } from './history.ts';
 import type { Load } from './load.ts';
 import { encodePayload } from './payload.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { checkBatch, decodeRecords, forEachBatch, type Random } from '@robustmq/core';
-import { KafkaWire } from '../support/kafka-wire.ts';
+import { KafkaWire } from '../../support/kafka-wire.ts';
 import type { History } from './history.ts';
 
 /** The approximate size of a record of the load, used to avoid fetching more than is needed. */

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '@robustmq/core';
 import mqttPacket from 'mqtt-packet';
-import { dial } from '../support/dial.ts';
+import { dial } from '../../support/dial.ts';
 import type { History } from './history.ts';
 import type { Load } from './load.ts';
 import { encodePayload } from './payload.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import mqttPacket from 'mqtt-packet';
-import { dial } from '../support/dial.ts';
+import { dial } from '../../support/dial.ts';
 
 const IN_FLIGHT = 10;
 const RETAINED = 'crash/sessions/retained';

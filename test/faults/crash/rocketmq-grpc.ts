@@ -3,7 +3,7 @@ import { createDuration, createResource as resource } from 'rocketmq-client-node
 import types from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/definition_pb.js';
 import service from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/service_grpc_pb.js';
 import calls from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/service_pb.js';
-import { trusted } from '../support/dial.ts';
+import { trusted } from '../../support/dial.ts';
 
 export interface Received {
   readonly id: string;

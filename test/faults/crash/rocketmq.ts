@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '@robustmq/core';
-import { CODES, messagesOf, RemotingWire } from '../support/remoting-wire.ts';
+import { CODES, messagesOf, RemotingWire } from '../../support/remoting-wire.ts';
 import { RocketGrpc } from './rocketmq-grpc.ts';
 import { STUCK_MS, settled } from './settled.ts';
 

@@ -9,7 +9,7 @@ import { connectAsync } from 'mqtt';
 import { expect, test } from 'vitest';
 import { findDurabilityViolations } from './trace.ts';
 
-const BIN = join(import.meta.dirname, '../../bin/robust-server');
+const BIN = join(import.meta.dirname, '../../../bin/robust-server');
 const CALLS = 'openat,read,readv,recvfrom,recvmsg,write,writev,pwrite64,pwritev,pwritev2,sendto,sendmsg';
 const RECORDS = 20;
 

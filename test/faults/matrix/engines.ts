@@ -1,13 +1,13 @@
 /** The engines that topics are moved between. This is the only place that lists them. */
 import { join } from 'node:path';
-import { type Azurite, accountSettings, startAzurite } from '../support/servers/azurite.ts';
-import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
-import { POSTGRES_ENGINE, type PostgresServer, startPostgres } from '../support/servers/postgres.ts';
-import { type S3Server, startMinio } from '../support/servers/s3-server.ts';
+import { type Azurite, accountSettings, startAzurite } from '../../support/servers/azurite.ts';
+import { type HdfsServer, startHdfs } from '../../support/servers/hdfs-server.ts';
+import { POSTGRES_ENGINE, type PostgresServer, startPostgres } from '../../support/servers/postgres.ts';
+import { type S3Server, startMinio } from '../../support/servers/s3-server.ts';
 
-const EXAMPLES = join(import.meta.dirname, '../../examples');
+const EXAMPLES = join(import.meta.dirname, '../../../examples');
 /** The journal with three disks inside a single node, so a kill hits all of them. */
-const THREE_REPLICAS = join(import.meta.dirname, '../../engines/journal/test/ensemble.ts');
+const THREE_REPLICAS = join(import.meta.dirname, '../../../engines/journal/test/ensemble.ts');
 
 export interface MatrixEngine {
   /** Also the name of its instance. */

@@ -1,5 +1,5 @@
 import { runCommand } from '@robustmq/server';
-import { type Ports, ServerProcess } from '../support/server-process.ts';
+import { type Ports, ServerProcess } from '../../support/server-process.ts';
 
 /** One node with one data directory, across restarts. Operator commands go through the real command line. */
 export class Node {

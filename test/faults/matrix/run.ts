@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { Random } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
-import { seed as defaultSeed } from '../support/seeds.ts';
+import { seed as defaultSeed } from '../../support/seeds.ts';
 import { dataFollows, ENGINES, type Pair, pairsOf, Stores } from './engines.ts';
 import { Group } from './group.ts';
 import { isClean, line, type Row, TABLE_HEADER } from './row.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { SegmentRow } from '../../core/src/chain/chain.ts';
+import type { SegmentRow } from '../../../core/src/chain/chain.ts';
 import { lostRanges } from './state-after-kill.ts';
 
 let seq = 0;

@@ -13,8 +13,8 @@ import {
   liveSegments,
   type SegmentRow,
   segmentCodec,
-} from '../../core/src/chain/chain.ts';
-import { rowsOf } from '../../core/src/meta/rows-of.ts';
+} from '../../../core/src/chain/chain.ts';
+import { rowsOf } from '../../../core/src/meta/rows-of.ts';
 import type { OffsetRange } from '../crash/history.ts';
 
 export interface ShardAfterKill {

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { command, inFolder } from '../../server/test/node-fixture.ts';
+import { command, inFolder } from '../../../server/test/support/node-fixture.ts';
 import { expectFailure, expectSubcommandsFail, runArchiveProcess, SUBCOMMANDS } from './archive-verbs.ts';
 import { archivedLocations, archiveIn, configureArchive, fillArchive } from './archived.ts';
 import { readyz, whileRunning } from './bad-store.ts';

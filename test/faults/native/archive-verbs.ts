@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { expect } from 'vitest';
-import { type CommandResult, withoutProgress } from '../../server/test/node-fixture.ts';
+import { type CommandResult, withoutProgress } from '../../../server/test/support/node-fixture.ts';
 import { archiveIn, configureArchive } from './archived.ts';
 import { BIN } from './bad-store.ts';
 import type { EngineSettings } from './stress.ts';

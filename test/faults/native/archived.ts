@@ -2,8 +2,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
 import { expect, vi } from 'vitest';
-import { Moves } from '../../core/src/archive/moves/moves.ts';
-import { type CommandResult, command } from '../../server/test/node-fixture.ts';
+import { Moves } from '../../../core/src/archive/moves/moves.ts';
+import { type CommandResult, command } from '../../../server/test/support/node-fixture.ts';
 import { type EngineSettings, startIn } from './stress.ts';
 
 export const RECORDS = 60;

@@ -3,12 +3,12 @@ import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterAll, expect, test } from 'vitest';
-import { sasFor } from '../../engines/azure/test/support/sas.ts';
-import { errorOf, run, withNodes } from '../../server/test/engine-nodes.ts';
-import { command, urlOf } from '../../server/test/node-fixture.ts';
-import { append, numberedValues, recordsOf, Site, shardOf } from '../../server/test/snapshot/site.ts';
-import { POLL, tablesOf, tableWith } from '../../server/test/table-stores/tables.ts';
-import { ACCOUNT, ACCOUNT_KEY, accountSettings, startAzurite } from '../support/servers/azurite.ts';
+import { sasFor } from '../../../engines/azure/test/support/sas.ts';
+import { append, numberedValues, recordsOf, Site, shardOf } from '../../../server/test/features/snapshots/site.ts';
+import { POLL, tablesOf, tableWith } from '../../../server/test/features/tables/tables.ts';
+import { errorOf, run, withNodes } from '../../../server/test/support/engine-nodes.ts';
+import { command, urlOf } from '../../../server/test/support/node-fixture.ts';
+import { ACCOUNT, ACCOUNT_KEY, accountSettings, startAzurite } from '../../support/servers/azurite.ts';
 
 const azurite = await startAzurite();
 afterAll(() => azurite.stop());

@@ -6,12 +6,12 @@ import { encodeBatch, type Meta, type Shard, type StorageError, silentLogger } f
 import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
 import type { RunningNode } from '@robustmq/server';
 import { expect, vi } from 'vitest';
-import { MEDIUM_KEY, mediumCodec, segmentCodec, segmentKey } from '../../engines/objects/src/meta/rows.ts';
-import { command, inFolder, urlOf } from '../../server/test/node-fixture.ts';
+import { MEDIUM_KEY, mediumCodec, segmentCodec, segmentKey } from '../../../engines/objects/src/meta/rows.ts';
+import { command, inFolder, urlOf } from '../../../server/test/support/node-fixture.ts';
 import type { DirectStore } from './direct-store.ts';
 import { type EngineSettings, Log, shardOf, startIn } from './stress.ts';
 
-export const BIN = join(import.meta.dirname, '../../bin/robust-server');
+export const BIN = join(import.meta.dirname, '../../../bin/robust-server');
 const LAKE_META = 'engines/lake/';
 
 const configFor = (lake: EngineSettings): string => `

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { flakyProxy } from '@robustmq/conformance';
 import { describe, expect, test, vi } from 'vitest';
-import { accountSettings, startAzurite } from '../support/servers/azurite.ts';
-import { type NativeS3Server, startMinio, startVersitygw } from '../support/servers/s3-server.ts';
+import { accountSettings, startAzurite } from '../../support/servers/azurite.ts';
+import { type NativeS3Server, startMinio, startVersitygw } from '../../support/servers/s3-server.ts';
 import { type StressContext, underStress } from './stress.ts';
 
 const run = promisify(execFile);

@@ -2,10 +2,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
-import { Clients } from '../support/clients.ts';
-import { ServerProcess } from '../support/server-process.ts';
-import { type S3Server, startMinio, startVersitygw } from '../support/servers/s3-server.ts';
-import { eventually } from '../support/wait.ts';
+import { Clients } from '../../support/clients.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { type S3Server, startMinio, startVersitygw } from '../../support/servers/s3-server.ts';
+import { eventually } from '../../support/wait.ts';
 
 const BUCKET = 'said';
 

@@ -1,10 +1,10 @@
 import { DeleteObjectCommand, GetObjectCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
 import { ContainerClient, StorageSharedKeyCredential } from '@azure/storage-blob';
-import { Paths } from '../../engines/hdfs/src/paths.ts';
-import { accountSettings, startAzurite } from '../support/servers/azurite.ts';
-import { bytesOf, callNameNode, put } from '../support/servers/hdfs-request.ts';
-import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
-import { type S3Server, startMinio } from '../support/servers/s3-server.ts';
+import { Paths } from '../../../engines/hdfs/src/paths.ts';
+import { accountSettings, startAzurite } from '../../support/servers/azurite.ts';
+import { bytesOf, callNameNode, put } from '../../support/servers/hdfs-request.ts';
+import { type HdfsServer, startHdfs } from '../../support/servers/hdfs-server.ts';
+import { type S3Server, startMinio } from '../../support/servers/s3-server.ts';
 import { hdfsSettings } from './hdfs-lake.ts';
 import type { EngineSettings } from './stress.ts';
 

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import amqp from 'amqplib';
 import kafkajs from 'kafkajs';
 import mqtt from 'mqtt';
-import type { ClusterNodes } from '../support/cluster-nodes.ts';
+import type { ClusterNodes } from '../../support/cluster-nodes.ts';
 
 const PAUSE_MS = 50;
 

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { inFolder } from '../../server/test/node-fixture.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { codeBlocksOf } from '../support/manual-section.ts';
-import { BIN } from '../support/server-process.ts';
+import { inFolder } from '../../../server/test/support/node-fixture.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { codeBlocksOf } from '../../support/manual-section.ts';
+import { BIN } from '../../support/server-process.ts';
 import { startS3Store } from './direct-store.ts';
 import { DisasterLoad } from './disaster-load.ts';
 

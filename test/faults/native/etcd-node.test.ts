@@ -6,8 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { connectAsync } from 'mqtt';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { ServerProcess } from '../support/server-process.ts';
-import { type EtcdServer, startEtcd } from '../support/servers/etcd-server.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { type EtcdServer, startEtcd } from '../../support/servers/etcd-server.ts';
 
 const run = promisify(execFile);
 

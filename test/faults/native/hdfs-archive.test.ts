@@ -4,12 +4,12 @@ import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises'
 import type { Meta, Shard } from '@robustmq/core';
 import type { RunningNode } from '@robustmq/server';
 import { describe, expect, test, vi } from 'vitest';
-import { manifestKey, manifestRowCodec } from '../../core/src/archive/manifest-row.ts';
-import { Paths } from '../../engines/hdfs/src/paths.ts';
-import { manifestObject } from '../../engines/objects/src/keys.ts';
-import { command, inFolder, urlOf } from '../../server/test/node-fixture.ts';
-import { namesBelow } from '../support/servers/hdfs-request.ts';
-import { type HdfsPair, type PairedNameNode, startHdfsPair } from '../support/servers/hdfs-server.ts';
+import { manifestKey, manifestRowCodec } from '../../../core/src/archive/manifest-row.ts';
+import { Paths } from '../../../engines/hdfs/src/paths.ts';
+import { manifestObject } from '../../../engines/objects/src/keys.ts';
+import { command, inFolder, urlOf } from '../../../server/test/support/node-fixture.ts';
+import { namesBelow } from '../../support/servers/hdfs-request.ts';
+import { type HdfsPair, type PairedNameNode, startHdfsPair } from '../../support/servers/hdfs-server.ts';
 import { activeNameNode, hdfsSettings } from './hdfs-lake.ts';
 import { Producer } from './producer.ts';
 import { type EngineSettings, Log, shardOf, startIn } from './stress.ts';

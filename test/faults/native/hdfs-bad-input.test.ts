@@ -9,10 +9,10 @@ import {
   startMockServer,
   text,
   unreachableAddress,
-} from '../../engines/hdfs/test/support/mock-server.ts';
-import { inFolder } from '../../server/test/node-fixture.ts';
-import { callNameNode, put } from '../support/servers/hdfs-request.ts';
-import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
+} from '../../../engines/hdfs/test/support/mock-server.ts';
+import { inFolder } from '../../../server/test/support/node-fixture.ts';
+import { callNameNode, put } from '../../support/servers/hdfs-request.ts';
+import { type HdfsServer, startHdfs } from '../../support/servers/hdfs-server.ts';
 import { expectSubcommandsFail } from './archive-verbs.ts';
 import {
   type Damage,

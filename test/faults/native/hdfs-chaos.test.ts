@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
+import { type HdfsServer, startHdfs } from '../../support/servers/hdfs-server.ts';
 import { hdfsSettings } from './hdfs-lake.ts';
 import { timeToAcknowledge, underStress } from './stress.ts';
 

@@ -1,9 +1,9 @@
 import { systemClock } from '@robustmq/core';
 import { vi } from 'vitest';
-import { checkSettings } from '../../engines/hdfs/src/settings.ts';
-import { WebHdfs } from '../../engines/hdfs/src/webhdfs/client.ts';
-import { settingsOf } from '../../engines/hdfs/test/support/settings.ts';
-import type { HdfsPair, HdfsServer, PairedNameNode } from '../support/servers/hdfs-server.ts';
+import { checkSettings } from '../../../engines/hdfs/src/settings.ts';
+import { WebHdfs } from '../../../engines/hdfs/src/webhdfs/client.ts';
+import { settingsOf } from '../../../engines/hdfs/test/support/settings.ts';
+import type { HdfsPair, HdfsServer, PairedNameNode } from '../../support/servers/hdfs-server.ts';
 import type { EngineSettings } from './stress.ts';
 
 /** The engine settings that a user would choose for this server. */

@@ -1,14 +1,14 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { inFolder, urlOf } from '../../server/test/node-fixture.ts';
-import { type SecureHdfs, startSecureHdfs } from '../support/servers/secure-hdfs.ts';
+import { inFolder, urlOf } from '../../../server/test/support/node-fixture.ts';
+import { type SecureHdfs, startSecureHdfs } from '../../support/servers/secure-hdfs.ts';
 import { expectStartsWithoutStore } from './bad-store.ts';
 import { hdfsSettings } from './hdfs-lake.ts';
 import { Producer } from './producer.ts';
 import { configFor, type EngineSettings, Log, shardOf, startIn } from './stress.ts';
 
-const SPNEGO = join(import.meta.dirname, '../../engines/hdfs/examples/spnego.mjs');
+const SPNEGO = join(import.meta.dirname, '../../../engines/hdfs/examples/spnego.mjs');
 
 let hdfs: SecureHdfs;
 beforeAll(async () => {

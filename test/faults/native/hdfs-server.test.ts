@@ -5,8 +5,8 @@ import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { put } from '../support/servers/hdfs-request.ts';
-import { startHdfs } from '../support/servers/hdfs-server.ts';
+import { put } from '../../support/servers/hdfs-request.ts';
+import { startHdfs } from '../../support/servers/hdfs-server.ts';
 
 describe('HDFS as processes, in a dedicated directory', () => {
   let dir: string;
@@ -42,7 +42,7 @@ describe('HDFS as processes, in a dedicated directory', () => {
 
   test.each(['exit', 'SIGKILL'] as const)('daemons exit with the process that started them: %s', async (how) => {
     const code = `
-      const { startHdfs } = await import('${join(import.meta.dirname, '../support/servers/hdfs-server.ts')}');
+      const { startHdfs } = await import('${join(import.meta.dirname, '../../support/servers/hdfs-server.ts')}');
       await startHdfs();
       console.log('ready');
       process.stdin.on('data', () => process.exit());`;

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { makeDirectory } from '../support/servers/hdfs-request.ts';
-import { type HdfsPair, type PairedNameNode, startHdfsPair } from '../support/servers/hdfs-server.ts';
+import { makeDirectory } from '../../support/servers/hdfs-request.ts';
+import { type HdfsPair, type PairedNameNode, startHdfsPair } from '../../support/servers/hdfs-server.ts';
 import { expectRecoversWithStore, expectStartsWithoutStore } from './bad-store.ts';
 import { activeNameNode, clientOf, hdfsSettings } from './hdfs-lake.ts';
 import { timeToAcknowledge, underStress } from './stress.ts';

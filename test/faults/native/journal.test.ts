@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, test } from 'vitest';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
 import { expectSurvivesOwnerKills } from './owner-kills.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'robust-journal-'));

@@ -1,8 +1,8 @@
 import { describe, test } from 'vitest';
-import { namesBelow } from '../support/servers/hdfs-request.ts';
-import { startHdfs } from '../support/servers/hdfs-server.ts';
-import { startMinio } from '../support/servers/s3-server.ts';
-import { eventually } from '../support/wait.ts';
+import { namesBelow } from '../../support/servers/hdfs-request.ts';
+import { startHdfs } from '../../support/servers/hdfs-server.ts';
+import { startMinio } from '../../support/servers/s3-server.ts';
+import { eventually } from '../../support/wait.ts';
 import { hdfsSettings } from './hdfs-lake.ts';
 import { killDuringStoreFaults } from './kills.ts';
 

@@ -2,10 +2,10 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Kafka, logLevel, type Producer } from 'kafkajs';
 import { expect } from 'vitest';
-import { inFolder } from '../../server/test/node-fixture.ts';
-import { Clients } from '../support/clients.ts';
-import { type Ports, ServerProcess } from '../support/server-process.ts';
-import { eventually } from '../support/wait.ts';
+import { inFolder } from '../../../server/test/support/node-fixture.ts';
+import { Clients } from '../../support/clients.ts';
+import { type Ports, ServerProcess } from '../../support/server-process.ts';
+import { eventually } from '../../support/wait.ts';
 import type { EngineSettings } from './stress.ts';
 
 const TOPICS = ['live', 'old'];

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { encodeBatch } from '@robustmq/core';
 import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
 import { expect } from 'vitest';
-import { KafkaWire } from '../support/kafka-wire.ts';
+import { KafkaWire } from '../../support/kafka-wire.ts';
 
 const VALUE_BYTES = 128 * 1024;
 const VALUES_PER_SEND = 4;

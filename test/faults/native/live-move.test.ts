@@ -7,10 +7,10 @@ import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, startNode } from '@robustmq/s
 import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { command, inFolder, portOf } from '../../server/test/node-fixture.ts';
-import { Clients } from '../support/clients.ts';
-import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
-import { type S3Server, startMinio } from '../support/servers/s3-server.ts';
+import { command, inFolder, portOf } from '../../../server/test/support/node-fixture.ts';
+import { Clients } from '../../support/clients.ts';
+import { type HdfsServer, startHdfs } from '../../support/servers/hdfs-server.ts';
+import { type S3Server, startMinio } from '../../support/servers/s3-server.ts';
 import { hdfsSettings } from './hdfs-lake.ts';
 
 let s3: S3Server;

@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ServerProcess } from '../support/server-process.ts';
-import { startEtcd } from '../support/servers/etcd-server.ts';
-import { startMinio } from '../support/servers/s3-server.ts';
-import { eventually } from '../support/wait.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { startEtcd } from '../../support/servers/etcd-server.ts';
+import { startMinio } from '../../support/servers/s3-server.ts';
+import { eventually } from '../../support/wait.ts';
 
 const BUCKET = 'mqtt-cluster';
 const folder = await mkdtemp(join(tmpdir(), 'robust-mqtt-cluster-'));

@@ -2,12 +2,12 @@ import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ListObjectsV2Command, S3Client } from '@aws-sdk/client-s3';
 import { describe, expect, test, vi } from 'vitest';
-import { archiveAmounts, orphanFiles, orphanUploads } from '../../bench/archive/leaks.ts';
-import { command, inFolder } from '../../server/test/node-fixture.ts';
-import { ServerProcess } from '../support/server-process.ts';
-import { type S3Moment, type S3Proxy, s3Proxy } from '../support/servers/s3-proxy.ts';
-import type { S3Kind, S3Request } from '../support/servers/s3-request.ts';
-import { type NativeS3Server, startMinio } from '../support/servers/s3-server.ts';
+import { archiveAmounts, orphanFiles, orphanUploads } from '../../../bench/archive/leaks.ts';
+import { command, inFolder } from '../../../server/test/support/node-fixture.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { type S3Moment, type S3Proxy, s3Proxy } from '../../support/servers/s3-proxy.ts';
+import type { S3Kind, S3Request } from '../../support/servers/s3-request.ts';
+import { type NativeS3Server, startMinio } from '../../support/servers/s3-server.ts';
 import { LargeRecords } from './large-records.ts';
 import type { EngineSettings } from './stress.ts';
 

@@ -1,7 +1,7 @@
 import { Kafka, logLevel } from 'kafkajs';
 import { expect } from 'vitest';
-import type { ClusterNodes } from '../support/cluster-nodes.ts';
-import { eventually } from '../support/wait.ts';
+import type { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { eventually } from '../../support/wait.ts';
 
 /**
  * Kills a topic's owner twice, and sends `count` records before and after each kill. Asserts that writes resume within

@@ -5,9 +5,9 @@ import { shardOf } from '@robustmq/broker-common';
 import { SeededRandom } from '@robustmq/core/testing';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { freePort } from '../../support/free-port.ts';
+import { ServerProcess } from '../../support/server-process.ts';
 import { QueueLoad } from '../crash/queues.ts';
-import { freePort } from '../support/free-port.ts';
-import { ServerProcess } from '../support/server-process.ts';
 
 const POLL_OPTIONS = { timeout: 90_000, interval: 100 };
 const folder = await mkdtemp(join(tmpdir(), 'robust-queue-cluster-'));

@@ -1,7 +1,7 @@
 import { GetObjectCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
 import { expect, test } from 'vitest';
-import { s3Proxy } from '../support/servers/s3-proxy.ts';
-import { startMinio, startVersitygw } from '../support/servers/s3-server.ts';
+import { s3Proxy } from '../../support/servers/s3-proxy.ts';
+import { startMinio, startVersitygw } from '../../support/servers/s3-server.ts';
 
 test.each([
   ['MinIO', startMinio],

@@ -1,4 +1,9 @@
-import { type MockServer, type Responder, startMockServer, text } from '../../engines/hdfs/test/support/mock-server.ts';
+import {
+  type MockServer,
+  type Responder,
+  startMockServer,
+  text,
+} from '../../../engines/hdfs/test/support/mock-server.ts';
 
 /** An S3 error response body. */
 export const s3ErrorBody = (code: string): string =>

@@ -1,5 +1,5 @@
-import { startMinio, startVersitygw } from '../support/servers/s3-server.ts';
-import { serverContract } from '../support/servers/s3-server-contract.ts';
+import { startMinio, startVersitygw } from '../../support/servers/s3-server.ts';
+import { serverContract } from '../../support/servers/s3-server-contract.ts';
 
 serverContract('MinIO as a process', startMinio);
 serverContract('versitygw as a process', startVersitygw);

@@ -2,13 +2,13 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { command, inFolder } from '../../server/test/node-fixture.ts';
+import { command, inFolder } from '../../../server/test/support/node-fixture.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { until } from '../../support/wait.ts';
 import { ExactlyOnce } from '../crash/transactions/exactly-once.ts';
 import { Partition } from '../crash/transactions/partition.ts';
 import { expectRestored, valuesOf } from '../crash/transactions/restored.ts';
 import { socketsTo } from '../crash/transactions/sockets.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { until } from '../support/wait.ts';
 import { startS3Store } from './direct-store.ts';
 import { NumberedLoad } from './numbered-load.ts';
 

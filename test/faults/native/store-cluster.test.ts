@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { inFolder } from '../../server/test/node-fixture.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
+import { inFolder } from '../../../server/test/support/node-fixture.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
 import { startAzureStore, startHdfsStore } from './direct-store.ts';
 import { expectSurvivesOwnerKills } from './owner-kills.ts';
 

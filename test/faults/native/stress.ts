@@ -10,7 +10,7 @@ import {
   startNode,
 } from '@robustmq/server';
 import { expect, vi } from 'vitest';
-import { inFolder, urlOf } from '../../server/test/node-fixture.ts';
+import { inFolder, urlOf } from '../../../server/test/support/node-fixture.ts';
 import { Producer } from './producer.ts';
 
 /** The configuration of an engine instance: `use` and its settings. */

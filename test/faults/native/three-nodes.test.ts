@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Kafka, logLevel } from 'kafkajs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePort } from '../support/free-port.ts';
-import { ServerProcess } from '../support/server-process.ts';
-import { startMinio } from '../support/servers/s3-server.ts';
-import { eventually } from '../support/wait.ts';
+import { freePort } from '../../support/free-port.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { startMinio } from '../../support/servers/s3-server.ts';
+import { eventually } from '../../support/wait.ts';
 
 const BUCKET = 'three-nodes';
 const folder = await mkdtemp(join(tmpdir(), 'robust-three-'));

@@ -6,10 +6,10 @@ import { promisify } from 'node:util';
 import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ServerProcess } from '../support/server-process.ts';
-import { startEtcd } from '../support/servers/etcd-server.ts';
-import { startMinio } from '../support/servers/s3-server.ts';
-import { eventually } from '../support/wait.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { startEtcd } from '../../support/servers/etcd-server.ts';
+import { startMinio } from '../../support/servers/s3-server.ts';
+import { eventually } from '../../support/wait.ts';
 
 const run = promisify(execFile);
 const BUCKET = 'two-nodes';

@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFailed, test } from 'vitest';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { BIN } from '../support/server-process.ts';
-import { POSTGRES_ENGINE, startPostgres } from '../support/servers/postgres.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { BIN } from '../../support/server-process.ts';
+import { POSTGRES_ENGINE, startPostgres } from '../../support/servers/postgres.ts';
 import { ShardLoad } from './shard-load.ts';
 
 const server = await startPostgres();

@@ -1,7 +1,7 @@
 import { serviceConformance } from '@robustmq/conformance';
 import { afterAll, describe, it } from 'vitest';
-import engine from '../../examples/robust-engine-postgres/src/index.ts';
-import { startPostgres } from '../support/servers/postgres.ts';
+import engine from '../../../examples/robust-engine-postgres/src/index.ts';
+import { startPostgres } from '../../support/servers/postgres.ts';
 
 const server = await startPostgres();
 afterAll(() => server.stop());
@@ -13,5 +13,5 @@ serviceConformance({
   service: { host: server.login.host, port: server.login.port },
   restartService: () => server.kill().then(server.start),
   settings: ({ host, port, world }) => ({ ...server.login, host, port, table: world }),
-  module: new URL('../../examples/robust-engine-postgres/src/index.ts', import.meta.url).href,
+  module: new URL('../../../examples/robust-engine-postgres/src/index.ts', import.meta.url).href,
 });

@@ -1,8 +1,8 @@
 import { decodeRecords, encodeBatch, forEachBatch } from '@robustmq/core';
 import { expect } from 'vitest';
-import type { ClusterNodes } from '../support/cluster-nodes.ts';
-import { KafkaWire } from '../support/kafka-wire.ts';
-import { until } from '../support/wait.ts';
+import type { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { KafkaWire } from '../../support/kafka-wire.ts';
+import { until } from '../../support/wait.ts';
 
 const REQUEST_TIMEOUT_MS = 5000;
 

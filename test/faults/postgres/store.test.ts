@@ -2,9 +2,9 @@ import { execFileSync } from 'node:child_process';
 import { chownSync, statSync } from 'node:fs';
 import { settingsOf } from '@robustmq/conformance';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import engine from '../../examples/robust-engine-postgres/src/index.ts';
-import { openStore } from '../../examples/robust-engine-postgres/src/store.ts';
-import { startPostgres } from '../support/servers/postgres.ts';
+import engine from '../../../examples/robust-engine-postgres/src/index.ts';
+import { openStore } from '../../../examples/robust-engine-postgres/src/store.ts';
+import { startPostgres } from '../../support/servers/postgres.ts';
 
 const server = await startPostgres();
 afterAll(() => server.stop());

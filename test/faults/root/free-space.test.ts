@@ -6,12 +6,12 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Kafka, logLevel } from 'kafkajs';
 import { describe, expect, onTestFailed, onTestFinished, test } from 'vitest';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { SERVICE_RETURNS_MS } from '../../support/service-returns.ts';
+import { until } from '../../support/wait.ts';
 import { DiskFiller } from '../chaos/disk-filler.ts';
 import { Client } from '../crash/transactions/client.ts';
 import { socketsTo } from '../crash/transactions/sockets.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { SERVICE_RETURNS_MS } from '../support/service-returns.ts';
-import { until } from '../support/wait.ts';
 import { takeLastByte, waitForBallast } from './last-byte.ts';
 
 const run = promisify(execFile);

@@ -7,9 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt, { type MqttClient } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { until } from '../../support/wait.ts';
 import { Disks } from '../chaos/disks.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { until } from '../support/wait.ts';
 
 const MiB = 2 ** 20;
 const FULL_NODE = 3;

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Kafka, logLevel } from 'kafkajs';
 import { expect, test } from 'vitest';
-import { Clients } from '../support/clients.ts';
-import { ServerProcess } from '../support/server-process.ts';
-import { eventually } from '../support/wait.ts';
+import { Clients } from '../../support/clients.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { eventually } from '../../support/wait.ts';
 import { takeLastByte, waitForBallast } from './last-byte.ts';
 
 const run = promisify(execFile);

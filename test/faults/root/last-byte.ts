@@ -1,7 +1,7 @@
 import { stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { until } from '../support/wait.ts';
+import { until } from '../../support/wait.ts';
 
 const MiB = 2 ** 20;
 

@@ -2,11 +2,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { Clients } from '../../support/clients.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
 import { Disks } from '../chaos/disks.ts';
 import { ENGINES, Stores } from '../matrix/engines.ts';
 import { ShardLoad } from '../postgres/shard-load.ts';
-import { Clients } from '../support/clients.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
 
 const disks = new Disks();
 

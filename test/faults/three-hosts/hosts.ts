@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { BIN } from '../support/server-process.ts';
-import { inTime } from '../support/wait.ts';
+import { BIN } from '../../support/server-process.ts';
+import { inTime } from '../../support/wait.ts';
 
 /**
  * Simulates hosts named NAME.example.com. Each is a network namespace with a directory, and a bridge connects them. The

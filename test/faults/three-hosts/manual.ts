@@ -1,4 +1,4 @@
-import { codeBlocksOf } from '../support/manual-section.ts';
+import { codeBlocksOf } from '../../support/manual-section.ts';
 
 /** The shell commands that follow a line `# on HOST`. */
 export interface Step {

@@ -6,9 +6,9 @@ import assert from 'node:assert/strict';
 import { copyFile, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { ClusterJson } from '../../server/src/features/cluster/cluster-routes.ts';
+import type { ClusterJson } from '../../../server/src/features/cluster/cluster-routes.ts';
+import { until } from '../../support/wait.ts';
 import { enterNamespaces, UNAVAILABLE } from '../chaos/namespaces.ts';
-import { until } from '../support/wait.ts';
 import { Hosts } from './hosts.ts';
 import { readManual, type Step } from './manual.ts';
 

@@ -1,8 +1,8 @@
 /** Runs each command with `--json`: as it is meant, and in ways that fail. */
 import { join } from 'node:path';
-import { commitOffset } from '../access/kafka.ts';
-import { freePorts } from '../support/free-port.ts';
-import { until } from '../support/wait.ts';
+import { commitOffset } from '../../clients/access/kafka.ts';
+import { freePorts } from '../../support/free-port.ts';
+import { until } from '../../support/wait.ts';
 import type { Answer } from './facts.ts';
 import { NOBODY, type Stage } from './stage.ts';
 

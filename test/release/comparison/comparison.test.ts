@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, expect, test } from 'vitest';
-import { BIN } from '../support/server-process.ts';
+import { BIN } from '../../support/server-process.ts';
 import { LATEST, requireRelease } from '../upgrade/release.ts';
 import { ACCEPTED, NEVER_SUCCEEDS } from './exceptions.ts';
 import { type Answer, isSuccess, lostFacts } from './facts.ts';
@@ -12,7 +12,7 @@ import { surfaceOf, waysOf } from './surface.ts';
 
 const RELEASE = process.env.ROBUST_TEST_RELEASE ?? LATEST;
 /** The answers are kept, to be read after a failure. */
-const ANSWERS = join(import.meta.dirname, '../../.cache/comparison');
+const ANSWERS = join(import.meta.dirname, '../../../.cache/comparison');
 const TOUR_TIMEOUT_MS = 420_000;
 
 const released: Answer[] = [];

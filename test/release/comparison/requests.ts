@@ -1,8 +1,8 @@
 /** Sends a good request and several bad ones to each route. */
-import { Attempt } from '../access/attempt.ts';
-import { http } from '../access/http.ts';
-import { route } from '../access/http-client.ts';
-import { Refused } from '../access/row.ts';
+import { Attempt } from '../../clients/access/attempt.ts';
+import { http } from '../../clients/access/http.ts';
+import { route } from '../../clients/access/http-client.ts';
+import { Refused } from '../../clients/access/row.ts';
 import type { Answer } from './facts.ts';
 import { NOBODY, type Stage } from './stage.ts';
 

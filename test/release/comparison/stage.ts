@@ -5,16 +5,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock, systemRandom } from '@robustmq/core';
 import { Kafka, logLevel } from 'kafkajs';
-import { Bucket } from '../../engines/objects/test/support/bucket.ts';
-import { HttpStore } from '../../engines/s3/test/support/http-store.ts';
-import { amqp091 } from '../access/amqp-091.ts';
-import { http } from '../access/http.ts';
-import { kafka } from '../access/kafka.ts';
-import { mqtt } from '../access/mqtt.ts';
-import { Site } from '../access/site.ts';
-import { bridgesSetting } from '../support/bridge-site.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { until } from '../support/wait.ts';
+import { Bucket } from '../../../engines/objects/test/support/bucket.ts';
+import { HttpStore } from '../../../engines/s3/test/support/http-store.ts';
+import { amqp091 } from '../../clients/access/amqp-091.ts';
+import { http } from '../../clients/access/http.ts';
+import { kafka } from '../../clients/access/kafka.ts';
+import { mqtt } from '../../clients/access/mqtt.ts';
+import { Site } from '../../clients/access/site.ts';
+import { bridgesSetting } from '../../support/bridge-site.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { until } from '../../support/wait.ts';
 
 export const NOBODY = { user: 'nobody', password: 'secret-of-nobody' };
 /** The nodes of two builds start at the same time. */

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 
 /** The lines of a release's `surface.txt`, such as `route GET /livez`, `verb topic ls` and `flag topic ls --json`. */
 export function surfaceOf(release: string): Set<string> {
-  return new Set(readFileSync(join(import.meta.dirname, '../released', release, 'surface.txt'), 'utf8').split('\n'));
+  return new Set(readFileSync(join(import.meta.dirname, '../../released', release, 'surface.txt'), 'utf8').split('\n'));
 }
 
 /** The routes, and the commands that have `--json`. */

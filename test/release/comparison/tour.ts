@@ -1,7 +1,7 @@
 /**
  * Asks one build everything that a release offers, and writes the answers to a file:
- * `node test/comparison/tour.ts BIN RELEASE single|cluster FILE`. Each build needs a process of its own, because its
- * command line is imported, and because the access table numbers its names from the start of the process.
+ * `node test/release/comparison/tour.ts BIN RELEASE single|cluster FILE`. Each build needs a process of its own,
+ * because its command line is imported, and because the access table numbers its names from the start of the process.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

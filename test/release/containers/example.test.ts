@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { runNode } from '../../conformance/test/cli/process.ts';
-import { disableReaperIfUnavailable, PUBLISHED_MINIO, testImage } from '../support/servers/docker-images.ts';
+import { runNode } from '../../../conformance/test/cli/process.ts';
+import { disableReaperIfUnavailable, PUBLISHED_MINIO, testImage } from '../../support/servers/docker-images.ts';
 
 const MINIO_IMAGE = await testImage('minio', PUBLISHED_MINIO);
-const EXAMPLE = join(import.meta.dirname, '../../examples/conformance-in-a-container');
+const EXAMPLE = join(import.meta.dirname, '../../../examples/conformance-in-a-container');
 /**
  * A sample of each kind of check: engine and shard, with restarts, failing steps and kill -9. The full set runs against
  * a container elsewhere.

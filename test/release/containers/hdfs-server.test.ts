@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { startHdfsContainer, startHdfsPairContainer } from '../support/servers/hdfs-container.ts';
-import { hdfsContract, hdfsPairContract } from '../support/servers/hdfs-server-contract.ts';
+import { startHdfsContainer, startHdfsPairContainer } from '../../support/servers/hdfs-container.ts';
+import { hdfsContract, hdfsPairContract } from '../../support/servers/hdfs-server-contract.ts';
 
 hdfsContract('HDFS in a container', startHdfsContainer);
 hdfsPairContract('a pair of NameNodes in a container', startHdfsPairContainer);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { runNode } from '../../conformance/test/cli/process.ts';
-import { disableReaperIfUnavailable, testImage } from '../support/servers/docker-images.ts';
-import { POSTGRES_ENGINE } from '../support/servers/postgres.ts';
+import { runNode } from '../../../conformance/test/cli/process.ts';
+import { disableReaperIfUnavailable, testImage } from '../../support/servers/docker-images.ts';
+import { POSTGRES_ENGINE } from '../../support/servers/postgres.ts';
 
 const POSTGRES_IMAGE = await testImage('postgres', process.env.POSTGRES_IMAGE ?? 'postgres:15');
 

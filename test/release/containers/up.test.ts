@@ -5,10 +5,10 @@ import { connect } from 'amqplib';
 import { Kafka, logLevel } from 'kafkajs';
 import { connectAsync } from 'mqtt';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { freePort } from '../support/free-port.ts';
+import { freePort } from '../../support/free-port.ts';
 
 /** Runs `docker/up.sh` as docker/README.md describes, on free ports and with its own volumes. */
-const UP = join(import.meta.dirname, '../../docker/up.sh');
+const UP = join(import.meta.dirname, '../../../docker/up.sh');
 const PROJECT = `robust-up-${process.pid}`;
 /** The first start may bootstrap Debian, and packs and installs the server. */
 const BUILD_TIMEOUT_MS = 15 * 60_000;

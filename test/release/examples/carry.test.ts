@@ -5,9 +5,9 @@ import { Consumer } from '@platformatic/kafka';
 import { Kafka, logLevel, type Producer } from 'kafkajs';
 import { connectAsync, type MqttClient } from 'mqtt';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ServerProcess } from '../support/server-process.ts';
-import { startPostgres } from '../support/servers/postgres.ts';
-import { eventually } from '../support/wait.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { startPostgres } from '../../support/servers/postgres.ts';
+import { eventually } from '../../support/wait.ts';
 import { exampleEngines, installAll } from './installed.ts';
 
 const TOPIC = 'orders';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { inFolder } from '../../server/test/node-fixture.ts';
-import { EXAMPLE, StompClient } from '../../server/test/stomp/stomp-client.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { freePorts } from '../support/free-port.ts';
+import { EXAMPLE, StompClient } from '../../../server/test/protocols/stomp/stomp-client.ts';
+import { inFolder } from '../../../server/test/support/node-fixture.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { freePorts } from '../../support/free-port.ts';
 
 test('STOMP clients of two nodes use a shard of the third, and continue after it is killed', () =>
   inFolder(async (folder) => {

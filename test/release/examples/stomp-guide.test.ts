@@ -4,10 +4,10 @@ import { symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { inFolder } from '../../server/test/node-fixture.ts';
-import { EXAMPLE, ROOT } from '../../server/test/stomp/stomp-client.ts';
-import { freePorts } from '../support/free-port.ts';
-import { codeBlocksOf, onLoopback } from '../support/manual-section.ts';
+import { EXAMPLE, ROOT } from '../../../server/test/protocols/stomp/stomp-client.ts';
+import { inFolder } from '../../../server/test/support/node-fixture.ts';
+import { freePorts } from '../../support/free-port.ts';
+import { codeBlocksOf, onLoopback } from '../../support/manual-section.ts';
 
 const PAGE = 'reference/plug-ins/writing-a-broker.md';
 const run = promisify(exec);

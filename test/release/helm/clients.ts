@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import amqp from 'amqplib';
-import { inTime } from '../support/wait.ts';
+import { inTime } from '../../support/wait.ts';
 import { OUTSIDE } from './network.ts';
 
 export interface ClientOptions {

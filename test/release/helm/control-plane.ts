@@ -7,7 +7,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
-import { until } from '../support/wait.ts';
+import { until } from '../../support/wait.ts';
 
 /** Where tools/install/kubernetes.sh installs the programs. */
 const PROGRAMS = join(process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'), 'kubernetes/bin');

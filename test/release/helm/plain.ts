@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { until } from '../support/wait.ts';
+import { until } from '../../support/wait.ts';
 import { Clients } from './clients.ts';
 import { pathOf } from './kubelet.ts';
 import { NAME, type Release } from './release.ts';

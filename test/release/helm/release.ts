@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { until } from '../support/wait.ts';
+import { until } from '../../support/wait.ts';
 import type { ControlPlane } from './control-plane.ts';
 import { type Kubelet, passes, type RunningPod } from './kubelet.ts';
 
-export const CHART = join(import.meta.dirname, '../../docker/chart');
+export const CHART = join(import.meta.dirname, '../../../docker/chart');
 /** The prefix of the objects of a release named `mq`. */
 export const NAME = 'mq-robustmq';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { until } from '../support/wait.ts';
+import { until } from '../../support/wait.ts';
 import { Clients } from './clients.ts';
 import { NAME, type Release } from './release.ts';
 import { report } from './steps.ts';

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { enterNamespaces, UNAVAILABLE } from '../chaos/namespaces.ts';
+import { enterNamespaces, UNAVAILABLE } from '../../faults/chaos/namespaces.ts';
 import { ControlPlane } from './control-plane.ts';
 import { Kubelet } from './kubelet.ts';
 import { plain } from './plain.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { until } from '../support/wait.ts';
+import { until } from '../../support/wait.ts';
 import { Clients } from './clients.ts';
 import { CHART, NAME, type Release } from './release.ts';
 import { report } from './steps.ts';

@@ -4,10 +4,10 @@ import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { ROOT } from '../../tools/docs/docs.ts';
-import { freePort } from '../support/free-port.ts';
-import { accountSettings, startAzurite } from '../support/servers/azurite.ts';
-import { startMinio } from '../support/servers/s3-server.ts';
+import { ROOT } from '../../../tools/docs/docs.ts';
+import { freePort } from '../../support/free-port.ts';
+import { accountSettings, startAzurite } from '../../support/servers/azurite.ts';
+import { startMinio } from '../../support/servers/s3-server.ts';
 import { Project } from './project.ts';
 import { followEngineGuide, followReadme } from './readme.ts';
 
@@ -58,7 +58,9 @@ describe('with npm 11 on Node 24, without install scripts', () => {
     onTestFinished(() => azurite.stop());
     const { endpoint, accessKeyId, secretAccessKey } = minio;
     const STORES = JSON.stringify({ endpoint, accessKeyId, secretAccessKey, azure: accountSettings(azurite) });
-    expect(await project.run('node clouds.mjs', { STORES, CERTIFICATES: join(ROOT, 'test/certificates') })).toBe(OK);
+    expect(
+      await project.run('node clouds.mjs', { STORES, CERTIFICATES: join(ROOT, 'test/support/certificates') }),
+    ).toBe(OK);
   });
 
   test("the README's uses work", () => followReadme(project));
@@ -123,7 +125,7 @@ test("the README's commands work in a clone with npm-12 on Node 22", async () =>
   await project.run('npm ci');
   const program = `node ${join(import.meta.dirname, 'user/command.mjs')} bin/robust-server`;
   expect(await project.run(program, { START_COMMAND: 'npm --silent start --' })).toBe(OK);
-  expect(await project.run('npm test -- test/launcher.long.test.ts')).toContain('passed');
+  expect(await project.run('npm test -- test/release/launcher.long.test.ts')).toContain('passed');
 });
 
 test.each([

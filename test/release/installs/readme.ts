@@ -1,5 +1,5 @@
 import { expect } from 'vitest';
-import { codeBlocksOf } from '../support/manual-section.ts';
+import { codeBlocksOf } from '../../support/manual-section.ts';
 import type { Project } from './project.ts';
 
 /** A command that is not installed must fail, and not be looked up in the registry. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { reports, writtenReports } from '../../tools/api-report.ts';
+import { reports, writtenReports } from '../../../tools/api-report.ts';
 
 test('the public types of every package match docs/api', () => {
   const advice =

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { Declarations } from '../../tools/release/declarations.ts';
+import { Declarations } from '../../../tools/release/declarations.ts';
 
 let folder = '';
 beforeEach(() => {

@@ -1,6 +1,6 @@
 import { globSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { licensePage } from '../../tools/release/licenses.ts';
+import { licensePage } from '../../../tools/release/licenses.ts';
 
 test.each(['abstract-logging', '@nodable/entities'])(
   '%s has no license file, and is bundled with its notice',

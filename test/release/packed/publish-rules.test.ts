@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { brokenRules, type Manifest } from '../../tools/release/publish-rules.ts';
+import { brokenRules, type Manifest } from '../../../tools/release/publish-rules.ts';
 
 const MANIFEST: Manifest = {
   name: '@robustmq/x',

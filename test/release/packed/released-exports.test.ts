@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { writtenReports } from '../../tools/api-report.ts';
+import { writtenReports } from '../../../tools/api-report.ts';
 
 // The API report test keeps docs/api in sync with the build.
 const exported = new Set<string>();
@@ -17,7 +17,7 @@ const LISTS = [
 ];
 
 test.each(LISTS)('every name listed in %s is still exported', (file) => {
-  const text = readFileSync(new URL(`../released/${file}`, import.meta.url), 'utf8');
+  const text = readFileSync(new URL(`../../released/${file}`, import.meta.url), 'utf8');
   const released = [...text.matchAll(/^(?:export|type) (.+)$/gm)].map(([, name = '']) => name);
   expect(released.length).toBeGreaterThan(100);
   const gone = released.filter((name) => !exported.has(name));

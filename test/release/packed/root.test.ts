@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { publishedPackages } from '../../tools/release/published.ts';
-import { isBundled } from '../../tools/release/root-layout.ts';
+import { publishedPackages } from '../../../tools/release/published.ts';
+import { isBundled } from '../../../tools/release/root-layout.ts';
 
 /** Bundled, but also installed, because our declarations import their types. */
 const NEEDED_FOR_TYPES = ['ajv', 'fastify'];

@@ -2,9 +2,9 @@ import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CORE_VERSION } from '@robustmq/core/internal';
 import { expect, test } from 'vitest';
-import { filesWithVersion } from '../../tools/release/version-files.ts';
+import { filesWithVersion } from '../../../tools/release/version-files.ts';
 
-const ROOT = join(import.meta.dirname, '../..');
+const ROOT = join(import.meta.dirname, '../../..');
 const read = (...path: string[]): string => readFileSync(join(ROOT, ...path), 'utf8');
 const foldersIn = (parent: string): string[] =>
   readdirSync(join(ROOT, parent), { withFileTypes: true }).flatMap((entry) => (entry.isDirectory() ? entry.name : []));

@@ -3,9 +3,9 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { CORE_VERSION } from '../../core/src/runtime/version.ts';
-import { condaProgram } from '../../tools/install/install.ts';
-import { publishedPackages } from '../../tools/release/published.ts';
+import { CORE_VERSION } from '../../../core/src/runtime/version.ts';
+import { condaProgram } from '../../../tools/install/install.ts';
+import { publishedPackages } from '../../../tools/release/published.ts';
 
 const OUT = 'packed/release';
 const IMAGE = 'registry.example.com/robustmq';

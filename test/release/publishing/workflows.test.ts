@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { KINDS } from '../../create-robust-engine/src/kinds.ts';
-import { writeEngine } from '../../create-robust-engine/src/write-engine.ts';
-import { condaProgram } from '../../tools/install/install.ts';
+import { KINDS } from '../../../create-robust-engine/src/kinds.ts';
+import { writeEngine } from '../../../create-robust-engine/src/write-engine.ts';
+import { condaProgram } from '../../../tools/install/install.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'robust-workflows-'));
 afterAll(() => rmSync(folder, { recursive: true }));

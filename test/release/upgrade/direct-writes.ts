@@ -4,9 +4,9 @@ import { execFileSync } from 'node:child_process';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { BIN } from '../support/server-process.ts';
-import { until } from '../support/wait.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { BIN } from '../../support/server-process.ts';
+import { until } from '../../support/wait.ts';
 import { requireRelease } from './release.ts';
 
 const oldBin = requireRelease();

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { BIN, ServerProcess } from '../support/server-process.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { BIN, ServerProcess } from '../../support/server-process.ts';
 import { requireRelease } from './release.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'robust-mixed-disposable-'));

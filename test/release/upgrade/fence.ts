@@ -8,10 +8,10 @@ import { promisify } from 'node:util';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { changeUsedFeatures, FEATURES, releaseHas } from '@robustmq/core/internal';
 import { openLevelMeta } from '@robustmq/meta';
-import { FEATURE_SETS, USES } from '../../server/test/feature-uses.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { BIN, ServerProcess } from '../support/server-process.ts';
-import { until } from '../support/wait.ts';
+import { FEATURE_SETS, USES } from '../../../server/test/support/feature-uses.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { BIN, ServerProcess } from '../../support/server-process.ts';
+import { until } from '../../support/wait.ts';
 import { requireRelease } from './release.ts';
 
 const [OLDER, LAST] = [requireRelease('015ad3f6'), requireRelease('a633bc55')];

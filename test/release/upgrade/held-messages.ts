@@ -5,10 +5,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { bridgesAt, bridgesSetting, numbered, Watcher } from '../support/bridge-site.ts';
-import { scriptedBroker } from '../support/scripted-mqtt-broker.ts';
-import { ServerProcess } from '../support/server-process.ts';
-import { until } from '../support/wait.ts';
+import { bridgesAt, bridgesSetting, numbered, Watcher } from '../../support/bridge-site.ts';
+import { scriptedBroker } from '../../support/scripted-mqtt-broker.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { until } from '../../support/wait.ts';
 import { requireRelease } from './release.ts';
 
 const bin = requireRelease('c070b21f');

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { InternalState, internalShards } from '../support/internal-state.ts';
-import { until } from '../support/wait.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { InternalState, internalShards } from '../../support/internal-state.ts';
+import { until } from '../../support/wait.ts';
 import { requireRelease } from './release.ts';
 
 const oldBin = requireRelease();

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { encodeBatch } from '@robustmq/core';
-import { encodeEnd, type Link } from '../../core/src/batch/transactions/control-batch.ts';
+import { encodeEnd, type Link } from '../../../core/src/batch/transactions/control-batch.ts';
 import { requireRelease } from './release.ts';
 
 const source = join(requireRelease('a633bc55'), '../../core/src');

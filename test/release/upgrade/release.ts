@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { UNAVAILABLE } from '../chaos/namespaces.ts';
+import { UNAVAILABLE } from '../../faults/chaos/namespaces.ts';
 
 export const RELEASE = '015ad3f6';
 /** The version that each later release reports. */

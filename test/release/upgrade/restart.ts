@@ -1,5 +1,5 @@
-import type { LoadedCluster } from '../chaos/loaded-cluster.ts';
-import { describeOutages } from '../chaos/results.ts';
+import type { LoadedCluster } from '../../faults/chaos/loaded-cluster.ts';
+import { describeOutages } from '../../faults/chaos/results.ts';
 
 /**
  * Drains and stops a node, starts it with another executable, and checks the cluster.

@@ -7,9 +7,9 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { LoadedCluster } from '../chaos/loaded-cluster.ts';
-import { seed } from '../support/seeds.ts';
-import { BIN } from '../support/server-process.ts';
+import { LoadedCluster } from '../../faults/chaos/loaded-cluster.ts';
+import { seed } from '../../support/seeds.ts';
+import { BIN } from '../../support/server-process.ts';
 import { requireRelease } from './release.ts';
 import { restartWith } from './restart.ts';
 

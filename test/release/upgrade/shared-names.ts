@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { addUsers, ask, fillNames, publish, sendAndPeek } from '../../server/test/two-users/site.ts';
-import { ServerProcess } from '../support/server-process.ts';
-import { until } from '../support/wait.ts';
+import { addUsers, ask, fillNames, publish, sendAndPeek } from '../../../server/test/features/access/two-users/site.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { until } from '../../support/wait.ts';
 import { requireRelease } from './release.ts';
 
 const bin = requireRelease('c070b21f');

@@ -4,11 +4,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { NAME_INDEX_TOPIC } from '@robustmq/core/internal';
-import { Watcher } from '../support/bridge-site.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
-import { BIN, type Ports } from '../support/server-process.ts';
-import { SleepingFleet } from '../support/sleeping-fleet.ts';
-import { until } from '../support/wait.ts';
+import { Watcher } from '../../support/bridge-site.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { BIN, type Ports } from '../../support/server-process.ts';
+import { SleepingFleet } from '../../support/sleeping-fleet.ts';
+import { until } from '../../support/wait.ts';
 import { requireRelease } from './release.ts';
 
 const RELEASED = requireRelease('c070b21f');

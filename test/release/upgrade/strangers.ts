@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
 import * as current from '@robustmq/meta';
-import { freePorts } from '../support/free-port.ts';
-import { eventually, until } from '../support/wait.ts';
+import { freePorts } from '../../support/free-port.ts';
+import { eventually, until } from '../../support/wait.ts';
 import { requireRelease } from './release.ts';
 
 const released = await import(join(requireRelease('c070b21f'), '../../meta/src/index.ts'));

@@ -11,7 +11,7 @@ import { RawClient } from '../support/raw-client.ts';
 import { fetchOne, produceTo } from '../support/requests.ts';
 import { runBroker } from '../support/run-broker.ts';
 
-const pem = (name) => new URL(`../../../../test/certificates/${name}.pem`, import.meta.url);
+const pem = (name) => new URL(`../../../../test/support/certificates/${name}.pem`, import.meta.url);
 
 async function brokerWithUsers(settings = {}, externals = []) {
   const world = { clock: systemClock, random: systemRandom, logger: silentLogger };

@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { FindCoordinator } from '../../../../test/differential/kafka/apis.ts';
-import { Client } from '../../../../test/differential/kafka/client.ts';
-import { ConsumerMembers } from '../../../../test/differential/kafka/consumer-members.ts';
+import { FindCoordinator } from '../../../../test/clients/differential/kafka/apis.ts';
+import { Client } from '../../../../test/clients/differential/kafka/client.ts';
+import { ConsumerMembers } from '../../../../test/clients/differential/kafka/consumer-members.ts';
 import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
 import { BIN, ServerProcess } from '../../../../test/support/server-process.ts';
 

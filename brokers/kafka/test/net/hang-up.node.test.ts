@@ -8,7 +8,7 @@ import { CoreClient } from '../support/core-client.ts';
 import { produceTo } from '../support/requests.ts';
 import { runBroker } from '../support/run-broker.ts';
 
-const pem = (name) => fileURLToPath(new URL(`../../../../test/certificates/${name}.pem`, import.meta.url));
+const pem = (name) => fileURLToPath(new URL(`../../../../test/support/certificates/${name}.pem`, import.meta.url));
 
 test.each([
   ['TCP', connectTcp, {}],

@@ -1,8 +1,8 @@
 import { Reader } from '../../src/wire/reader.ts';
 
 /**
- * Formats a `__consumer_offsets` record as one line. The tests in `test/kafka-clients/` check the record format with
- * Apache Kafka's own decoders.
+ * Formats a `__consumer_offsets` record as one line. The tests in `test/clients/kafka-clients/` check the record
+ * format with Apache Kafka's own decoders.
  */
 export function formatRecord({ key, value }: { key: Uint8Array | null; value: Uint8Array | null }): string {
   const keyReader = readerOf(key ?? Buffer.alloc(0));

@@ -1,6 +1,6 @@
 import { systemClock } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
-import { clientOf } from '../../../../test/native/hdfs-lake.ts';
+import { clientOf } from '../../../../test/faults/native/hdfs-lake.ts';
 import { startHdfs } from '../../../../test/support/servers/hdfs-server.ts';
 import { errorKindOf } from '../../../objects/test/store/contract.ts';
 import { backendOf } from '../../src/backend.ts';

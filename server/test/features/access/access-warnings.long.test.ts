@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { command, configIn, inFolder, urlOf } from './node-fixture.ts';
+import { command, configIn, inFolder, urlOf } from '../../support/node-fixture.ts';
 
 async function whileRunning(folder, sets, run) {
   const node = await startNode(await configIn(folder, sets), { logger: silentLogger });

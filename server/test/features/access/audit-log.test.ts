@@ -5,7 +5,7 @@ import { Access } from '@robustmq/broker-common';
 import { silentLogger, systemRandom } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { AuditLog } from '../src/features/access/audit-log.ts';
+import { AuditLog } from '../../../src/features/access/audit-log.ts';
 
 test('the audit log has one line per change or refusal, and continues after its file is moved', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'robust-audit-'));

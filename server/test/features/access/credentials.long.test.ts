@@ -8,9 +8,9 @@ import { exportSPKI, generateKeyPair, SignJWT } from 'jose';
 import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
 import { expect, test } from 'vitest';
-import { inFolder, withNode } from './node-fixture.ts';
+import { inFolder, withNode } from '../../support/node-fixture.ts';
 
-const path = (name) => fileURLToPath(new URL(`../../test/certificates/${name}.pem`, import.meta.url));
+const path = (name) => fileURLToPath(new URL(`../../../../test/support/certificates/${name}.pem`, import.meta.url));
 const pem = (name) => readFileSync(path(name));
 const ca = pem('authority');
 const tls = { certificate: path('server'), key: path('server-key') };

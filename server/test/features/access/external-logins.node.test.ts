@@ -7,8 +7,8 @@ import { silentLogger } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { exportJWK, exportSPKI, generateKeyPair, SignJWT } from 'jose';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { HttpHook } from '../src/features/access/http-hook.ts';
-import { openTokens } from '../src/features/access/tokens.ts';
+import { HttpHook } from '../../../src/features/access/http-hook.ts';
+import { openTokens } from '../../../src/features/access/tokens.ts';
 
 const { publicKey, privateKey } = await generateKeyPair('ES256');
 const sign = (claims, key = privateKey, expires = '1h') =>
@@ -62,7 +62,7 @@ describe('tokens', () => {
 });
 
 test('tokens are checked with the key in a certificate', async () => {
-  const pem = (name) => join(import.meta.dirname, `../../test/certificates/${name}.pem`);
+  const pem = (name) => join(import.meta.dirname, `../../../../test/support/certificates/${name}.pem`);
   const tokens = await openTokens({ keys: pem('server'), userClaim: 'sub' }, silentLogger);
   const token = await sign({ sub: 'alice' }, createPrivateKey(await readFile(pem('server-key'))));
   expect(await tokens.authenticate({ protocol: 'kafka', host: '127.0.0.1', token })).toMatchObject({ name: 'alice' });
@@ -72,7 +72,7 @@ test.each([
   ['realm_access.roles', { realm_access: { roles: ['offline_access', 'read'] } }],
   ['https://example.com/roles', { 'https://example.com/roles': ['read'] }],
 ])('the role is found in the claim %s', async (roleClaim, claims) => {
-  const pem = (name) => join(import.meta.dirname, `../../test/certificates/${name}.pem`);
+  const pem = (name) => join(import.meta.dirname, `../../../../test/support/certificates/${name}.pem`);
   const tokens = await openTokens({ keys: pem('server'), userClaim: 'sub', roleClaim }, silentLogger);
   const token = await sign({ sub: 'alice', ...claims }, createPrivateKey(await readFile(pem('server-key'))));
   expect(await tokens.authenticate({ protocol: 'kafka', host: '127.0.0.1', token })).toMatchObject({ role: 'read' });

@@ -3,8 +3,8 @@ import { createServer } from 'node:http';
 import { silentLogger } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
-import { HttpHook } from '../src/features/access/http-hook.ts';
-import { urlOf, withNode } from './node-fixture.ts';
+import { HttpHook } from '../../../src/features/access/http-hook.ts';
+import { urlOf, withNode } from '../../support/node-fixture.ts';
 
 async function hookServer(handle) {
   const server = createServer(handle).listen(0, '127.0.0.1');

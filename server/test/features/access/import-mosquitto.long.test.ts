@@ -7,10 +7,10 @@ import amqp from 'amqplib';
 import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
 import { expect, test } from 'vitest';
-import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
-import { freePort } from '../../test/support/free-port.ts';
-import { until } from '../../test/support/wait.ts';
-import { command, configIn, inFolder, portOf, urlOf, withNode } from './node-fixture.ts';
+import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
+import { freePort } from '../../../../test/support/free-port.ts';
+import { until } from '../../../../test/support/wait.ts';
+import { command, configIn, inFolder, portOf, urlOf, withNode } from '../../support/node-fixture.ts';
 
 const SALT = Buffer.from('twelve bytes');
 const DIGEST = pbkdf2Sync('s3cret', SALT, 101, 64, 'sha512').toString('base64');

@@ -7,7 +7,7 @@ import amqp from 'amqplib';
 import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { command, configIn, inFolder, portOf, urlOf, withNode } from './node-fixture.ts';
+import { command, configIn, inFolder, portOf, urlOf, withNode } from '../../support/node-fixture.ts';
 
 const env = { ROBUST_USER: 'admin', ROBUST_PASSWORD: 'secret' };
 const LOGINS = ['access.anonymous=refused', 'access.adminPassword=secret'];

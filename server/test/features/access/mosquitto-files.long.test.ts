@@ -2,13 +2,13 @@ import { filterMatches, RuleBook } from '@robustmq/broker-common';
 import { rowCodec } from '@robustmq/core';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ruleCodec } from '../../brokers/common/src/access/rows.ts';
-import { cases, seed } from '../../test/support/seeds.ts';
-import { parseAclFile } from '../src/features/access/mosquitto/acl-file.ts';
-import { rulesOfAcl } from '../src/features/access/mosquitto/acl-rules.ts';
-import { importMosquittoFiles } from '../src/features/access/mosquitto/import.ts';
-import { parsePasswordFile } from '../src/features/access/mosquitto/password-file.ts';
-import { ruleProblem } from '../src/features/access/rule-problem.ts';
+import { ruleCodec } from '../../../../brokers/common/src/access/rows.ts';
+import { cases, seed } from '../../../../test/support/seeds.ts';
+import { parseAclFile } from '../../../src/features/access/mosquitto/acl-file.ts';
+import { rulesOfAcl } from '../../../src/features/access/mosquitto/acl-rules.ts';
+import { importMosquittoFiles } from '../../../src/features/access/mosquitto/import.ts';
+import { parsePasswordFile } from '../../../src/features/access/mosquitto/password-file.ts';
+import { ruleProblem } from '../../../src/features/access/rule-problem.ts';
 
 const PASSWORDS = `# devices
 old:$6$c2FsdA==$aGFzaA==

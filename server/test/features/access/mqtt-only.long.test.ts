@@ -3,8 +3,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import amqp from 'amqplib';
 import { expect, test } from 'vitest';
-import { Peer } from '../../brokers/mqtt/test/peer.ts';
-import { command, portOf, urlOf, withNode } from './node-fixture.ts';
+import { Peer } from '../../../../brokers/mqtt/test/peer.ts';
+import { command, portOf, urlOf, withNode } from '../../support/node-fixture.ts';
 
 const HASH = `$7$101$${btoa('twelve bytes')}$${pbkdf2Sync('s3cret', 'twelve bytes', 101, 64, 'sha512').toString('base64')}`;
 const IMPORT = 'import mosquitto --passwords passwd --acl acl';

@@ -1,9 +1,9 @@
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { run, withNodes } from './engine-nodes.ts';
-import { connectionTo, withStore } from './engine-stores.ts';
-import { urlOf } from './node-fixture.ts';
-import { append } from './snapshot/site.ts';
+import { run, withNodes } from '../../support/engine-nodes.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
+import { urlOf } from '../../support/node-fixture.ts';
+import { append } from '../snapshots/site.ts';
 
 const POLL = { timeout: 60_000, interval: 500 };
 

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { describeStatus } from '../src/features/archive/cli/archive-status.ts';
-import { HOUR_MS, PASSWORD, startPlantedNode } from './planted-node.ts';
+import { describeStatus } from '../../../src/features/archive/cli/archive-status.ts';
+import { HOUR_MS, PASSWORD, startPlantedNode } from '../../support/planted-node.ts';
 
 test('a topic that exceeds archive.within is reported, but named only to those who may describe it', async () => {
   const node = await startPlantedNode();

@@ -3,11 +3,11 @@ import { encodeBatch, systemClock } from '@robustmq/core';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { CODES, RemotingWire } from '../../test/support/remoting-wire.ts';
-import { command, portOf, urlOf } from './node-fixture.ts';
-import { append, recordsOf, Site, shardOf } from './snapshot/site.ts';
+import { CODES, RemotingWire } from '../../../../test/support/remoting-wire.ts';
+import { command, portOf, urlOf } from '../../support/node-fixture.ts';
+import { append, recordsOf, Site, shardOf } from '../snapshots/site.ts';
 
-const DIRECTORY_ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
+const DIRECTORY_ENGINE = join(import.meta.dirname, '../../../../core/test/archive/directory-engine.ts');
 const SETS = [
   'storage.maintenanceIntervalMs=20',
   'storage.manifestIntervalMs=20',

@@ -1,13 +1,13 @@
 import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { decodeDocument, encodeDocument } from '../../core/src/archive/manifest.ts';
-import { run } from './engine-nodes.ts';
-import { connectionTo, withStore } from './engine-stores.ts';
-import { command, urlOf } from './node-fixture.ts';
-import { append, recordsOf, Site } from './snapshot/site.ts';
+import { decodeDocument, encodeDocument } from '../../../../core/src/archive/manifest.ts';
+import { run } from '../../support/engine-nodes.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
+import { command, urlOf } from '../../support/node-fixture.ts';
+import { append, recordsOf, Site } from '../snapshots/site.ts';
 
-const DIRECTORY_ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
+const DIRECTORY_ENGINE = join(import.meta.dirname, '../../../../core/test/archive/directory-engine.ts');
 const FAST = ['storage.maintenanceIntervalMs=20', 'storage.manifestIntervalMs=20', 'storage.deleteGraceMs=0'];
 const HOURLY = ['storage.maintenanceIntervalMs=1h', 'storage.manifestIntervalMs=1h'];
 /** Each poll runs a command in the node's event loop, so a shorter interval starves the node. */

@@ -4,9 +4,9 @@ import { silentLogger } from '@robustmq/core';
 import { loadConfig } from '@robustmq/core/config';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { command, inFolder } from './node-fixture.ts';
+import { command, inFolder } from '../../support/node-fixture.ts';
 
-const ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
+const ENGINE = join(import.meta.dirname, '../../../../core/test/archive/directory-engine.ts');
 const POLL_OPTIONS = { timeout: 20_000 };
 
 const configFor = (cwd, tier = 'cold') => `

@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { Kafka, logLevel } from 'kafkajs';
 import { expect, test } from 'vitest';
-import { command, portOf } from './node-fixture.ts';
-import { append, Site } from './snapshot/site.ts';
+import { command, portOf } from '../../support/node-fixture.ts';
+import { append, Site } from '../snapshots/site.ts';
 
-const DIRECTORY_ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
+const DIRECTORY_ENGINE = join(import.meta.dirname, '../../../../core/test/archive/directory-engine.ts');
 const POLL_OPTIONS = { timeout: 30_000 };
 
 const clientOf = (node) => new Kafka({ brokers: [`127.0.0.1:${portOf(node, 'kafka')}`], logLevel: logLevel.NOTHING });

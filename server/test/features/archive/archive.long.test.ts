@@ -4,9 +4,9 @@ import { silentLogger } from '@robustmq/core';
 import { loadConfig } from '@robustmq/core/config';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, type RunningNode, startNode } from '@robustmq/server';
 import { expect, test, vi } from 'vitest';
-import { type CommandResult, command, inFolder, urlOf } from './node-fixture.ts';
+import { type CommandResult, command, inFolder, urlOf } from '../../support/node-fixture.ts';
 
-const ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
+const ENGINE = join(import.meta.dirname, '../../../../core/test/archive/directory-engine.ts');
 
 /** A config that archives segments one millisecond after sealing and keeps no local copies. */
 const configFor = (cwd: string): string => `

@@ -1,10 +1,10 @@
 import { systemClock, systemRandom } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
-import { Bucket } from '../../engines/objects/test/support/bucket.ts';
-import { HttpStore } from '../../engines/s3/test/support/http-store.ts';
-import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
-import { command, inFolder, urlOf } from './node-fixture.ts';
-import { recordsOf, Site, shardOf } from './snapshot/site.ts';
+import { Bucket } from '../../../../engines/objects/test/support/bucket.ts';
+import { HttpStore } from '../../../../engines/s3/test/support/http-store.ts';
+import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
+import { command, inFolder, urlOf } from '../../support/node-fixture.ts';
+import { recordsOf, Site, shardOf } from '../snapshots/site.ts';
 
 const POLL_OPTIONS = { timeout: 30_000 };
 const DAY_MS = 86_400_000;

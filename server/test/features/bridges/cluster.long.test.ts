@@ -1,7 +1,14 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { BridgeSite, bridgesAt, bridgesSetting, Link, numbered, Watcher } from '../../../test/support/bridge-site.ts';
-import { ClusterNodes } from '../../../test/support/cluster-nodes.ts';
-import { inFolder } from '../node-fixture.ts';
+import {
+  BridgeSite,
+  bridgesAt,
+  bridgesSetting,
+  Link,
+  numbered,
+  Watcher,
+} from '../../../../test/support/bridge-site.ts';
+import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
+import { inFolder } from '../../support/node-fixture.ts';
 
 const FAILOVER = { timeout: 60_000 };
 

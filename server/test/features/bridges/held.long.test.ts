@@ -1,10 +1,10 @@
 import { heldTopicOf } from '@robustmq/core/internal';
 import { expect, onTestFinished, test } from 'vitest';
-import { BridgeSite, bridgesAt, bridgesSetting, numbered, Watcher } from '../../../test/support/bridge-site.ts';
-import { ClusterNodes } from '../../../test/support/cluster-nodes.ts';
-import { scriptedBroker } from '../../../test/support/scripted-mqtt-broker.ts';
-import { DEAD_LETTERS } from '../../src/admin/paths.ts';
-import { inFolder } from '../node-fixture.ts';
+import { BridgeSite, bridgesAt, bridgesSetting, numbered, Watcher } from '../../../../test/support/bridge-site.ts';
+import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
+import { scriptedBroker } from '../../../../test/support/scripted-mqtt-broker.ts';
+import { DEAD_LETTERS } from '../../../src/admin/paths.ts';
+import { inFolder } from '../../support/node-fixture.ts';
 
 const MESSAGES = numbered(600);
 

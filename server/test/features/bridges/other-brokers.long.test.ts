@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import amqp from 'amqplib';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { BridgeSite, bridgesSetting, numbered, Watcher } from '../../../test/support/bridge-site.ts';
-import { scriptedBroker } from '../../../test/support/scripted-mqtt-broker.ts';
-import { command, inFolder } from '../node-fixture.ts';
+import { BridgeSite, bridgesSetting, numbered, Watcher } from '../../../../test/support/bridge-site.ts';
+import { scriptedBroker } from '../../../../test/support/scripted-mqtt-broker.ts';
+import { command, inFolder } from '../../support/node-fixture.ts';
 
 const PASSWORD = 's3cr3t-bridge';
-const pem = (name) => join(import.meta.dirname, `../../../test/certificates/${name}.pem`);
+const pem = (name) => join(import.meta.dirname, `../../../../test/support/certificates/${name}.pem`);
 const [cert, key, ca] = ['server', 'server-key', 'authority'].map((name) => readFileSync(pem(name)));
 let isFull = true;
 let isForbidden = true;

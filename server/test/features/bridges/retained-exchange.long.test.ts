@@ -1,7 +1,7 @@
 /** Retained messages that are published while a bridge's subscription replays them. */
 import { expect, onTestFinished, test } from 'vitest';
-import { BridgeSite, bridgesSetting, Link, Watcher } from '../../../test/support/bridge-site.ts';
-import { scriptedBroker } from '../../../test/support/scripted-mqtt-broker.ts';
+import { BridgeSite, bridgesSetting, Link, Watcher } from '../../../../test/support/bridge-site.ts';
+import { scriptedBroker } from '../../../../test/support/scripted-mqtt-broker.ts';
 
 /** Stops when the bridge has asked for a replay. The test answers that request, and the broker any later ones. */
 async function untilReplay() {

@@ -1,7 +1,7 @@
 /** Two nodes with bridges between them. The tests share the nodes, and each has its own bridge and topic. */
 import { afterAll, expect, test } from 'vitest';
-import { BridgeSite, bridgesSetting, Link, numbered, Watcher } from '../../../test/support/bridge-site.ts';
-import { freePort } from '../../../test/support/free-port.ts';
+import { BridgeSite, bridgesSetting, Link, numbered, Watcher } from '../../../../test/support/bridge-site.ts';
+import { freePort } from '../../../../test/support/free-port.ts';
 
 const [edge, hub] = [new BridgeSite(), new BridgeSite()];
 edge.ports = { mqtt: await freePort() };

@@ -2,9 +2,9 @@ import { join } from 'node:path';
 import { encodeBatch, silentLogger, systemClock } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { freePorts } from '../../test/support/free-port.ts';
-import { eventually } from '../../test/support/wait.ts';
-import { command, configIn, inFolder, urlOf } from './node-fixture.ts';
+import { freePorts } from '../../../../test/support/free-port.ts';
+import { eventually } from '../../../../test/support/wait.ts';
+import { command, configIn, inFolder, urlOf } from '../../support/node-fixture.ts';
 
 const DAY = 86_400_000;
 const SETS = ['storage.maintenanceIntervalMs=20', 'storage.deleteGraceMs=0', 'defaults.retention.ms=1h'];

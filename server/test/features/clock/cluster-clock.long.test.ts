@@ -5,8 +5,8 @@ import { startNode } from '@robustmq/server';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { expect, test } from 'vitest';
-import { freePort } from '../../test/support/free-port.ts';
-import { configIn, inFolder, portOf } from './node-fixture.ts';
+import { freePort } from '../../../../test/support/free-port.ts';
+import { configIn, inFolder, portOf } from '../../support/node-fixture.ts';
 
 const DAY_MS = 86_400_000;
 const DAY_SECONDS = 86_400;

@@ -6,9 +6,9 @@ import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test } from 'vitest';
-import { batch, readAll } from '../../core/test/storage/harness.ts';
-import { SMALL_CONFIG } from '../../engines/journal/test/ensemble.ts';
-import { command, configIn, urlOf } from './node-fixture.ts';
+import { batch, readAll } from '../../../../core/test/storage/harness.ts';
+import { SMALL_CONFIG } from '../../../../engines/journal/test/ensemble.ts';
+import { command, configIn, urlOf } from '../../support/node-fixture.ts';
 
 /** Starts journal nodes that share a Meta, with a topic `single` that has one replica and a record in each shard. */
 async function startCluster(size) {

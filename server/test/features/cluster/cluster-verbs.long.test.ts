@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { loadConfig } from '@robustmq/core/config';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { freePort } from '../../test/support/free-port.ts';
-import { command, FREE_PORTS, inFolder, withNode } from './node-fixture.ts';
+import { freePort } from '../../../../test/support/free-port.ts';
+import { command, FREE_PORTS, inFolder, withNode } from '../../support/node-fixture.ts';
 
 const withNewCluster = async (run) =>
   withNode({ sets: [`meta.port=${await freePort()}`], world: { begin: { kind: 'init' } } }, run);

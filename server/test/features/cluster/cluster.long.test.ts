@@ -8,11 +8,11 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { commitOffset } from '../../test/support/group-wire.ts';
-import { KafkaWire } from '../../test/support/kafka-wire.ts';
-import { command, configIn, portOf, urlOf } from './node-fixture.ts';
+import { commitOffset } from '../../../../test/support/group-wire.ts';
+import { KafkaWire } from '../../../../test/support/kafka-wire.ts';
+import { command, configIn, portOf, urlOf } from '../../support/node-fixture.ts';
 
-const pem = (name) => fileURLToPath(new URL(`../../test/certificates/${name}.pem`, import.meta.url));
+const pem = (name) => fileURLToPath(new URL(`../../../../test/support/certificates/${name}.pem`, import.meta.url));
 const tls = { certificate: pem('server'), key: pem('server-key'), clientAuthorities: pem('authority') };
 
 /** Two complete nodes in this process that share a Meta and authenticate each other with certificates. */

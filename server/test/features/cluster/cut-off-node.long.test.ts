@@ -7,9 +7,9 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { SMALL_CONFIG } from '../../engines/journal/test/ensemble.ts';
-import { freePort } from '../../test/support/free-port.ts';
-import { command, configIn, portOf, urlOf } from './node-fixture.ts';
+import { SMALL_CONFIG } from '../../../../engines/journal/test/ensemble.ts';
+import { freePort } from '../../../../test/support/free-port.ts';
+import { command, configIn, portOf, urlOf } from '../../support/node-fixture.ts';
 
 /** Enough groups that every node would be chosen to serve at least one. */
 const GROUPS = 24;

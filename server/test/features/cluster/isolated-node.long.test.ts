@@ -1,6 +1,6 @@
 /**
- * Tests how clients see a node that reports itself as isolated. The tests set that flag directly; test/chaos cuts real
- * networks.
+ * Tests how clients see a node that reports itself as isolated. The tests set that flag directly;
+ * test/faults/chaos cuts real networks.
  */
 
 import { once } from 'node:events';
@@ -15,11 +15,11 @@ import amqp from 'amqplib';
 import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { heartbeat } from '../../test/support/group-wire.ts';
-import { Fields } from '../../test/support/kafka-fields.ts';
-import { KafkaWire } from '../../test/support/kafka-wire.ts';
-import { CODES, RemotingWire } from '../../test/support/remoting-wire.ts';
-import { configIn, portOf, recordingLogger } from './node-fixture.ts';
+import { heartbeat } from '../../../../test/support/group-wire.ts';
+import { Fields } from '../../../../test/support/kafka-fields.ts';
+import { KafkaWire } from '../../../../test/support/kafka-wire.ts';
+import { CODES, RemotingWire } from '../../../../test/support/remoting-wire.ts';
+import { configIn, portOf, recordingLogger } from '../../support/node-fixture.ts';
 
 const NOT_COORDINATOR = 16;
 const FIND_COORDINATOR = 10;

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Kafka, logLevel } from 'kafkajs';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
-import { Fields } from '../../test/support/kafka-fields.ts';
-import { KafkaWire } from '../../test/support/kafka-wire.ts';
+import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
+import { Fields } from '../../../../test/support/kafka-fields.ts';
+import { KafkaWire } from '../../../../test/support/kafka-wire.ts';
 
 let folder: string;
 let cluster: ClusterNodes;

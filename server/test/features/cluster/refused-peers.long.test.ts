@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { put } from '../../meta/test/port-suite.ts';
-import { realNodes } from '../../meta/test/raft/real-nodes.ts';
-import { command, urlOf, withNode } from './node-fixture.ts';
+import { put } from '../../../../meta/test/port-suite.ts';
+import { realNodes } from '../../../../meta/test/raft/real-nodes.ts';
+import { command, urlOf, withNode } from '../../support/node-fixture.ts';
 
 const { node: member, open, opening, createCluster } = realNodes();
 

@@ -2,8 +2,8 @@ import { encodeBatch, systemClock } from '@robustmq/core';
 import type { ConfiguredEngine } from '@robustmq/core/config';
 import type { RunningNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { writeRateOf } from '../src/features/cost/write-rate.ts';
-import { command, urlOf, withNode } from './node-fixture.ts';
+import { writeRateOf } from '../../../src/features/cost/write-rate.ts';
+import { command, urlOf, withNode } from '../../support/node-fixture.ts';
 
 /** A megabyte costs 1 a month on `local`, and 0.1 on `cheap`. */
 const PRICES = [

@@ -5,12 +5,12 @@ import memoryEngine from '@robustmq/engine-memory';
 import { openObjects } from '@robustmq/engine-objects';
 import s3Engine from '@robustmq/engine-s3';
 import { expect, test } from 'vitest';
-import { DEFAULTS, openNode } from '../../core/test/storage/harness.ts';
-import { backendOf } from '../../engines/objects/test/support/backend.ts';
-import { Bucket } from '../../engines/objects/test/support/bucket.ts';
-import { MemoryStore } from '../../engines/objects/test/support/memory-store.ts';
-import { settingsOf } from '../../engines/objects/test/support/settings.ts';
-import { forecasterOf, forecastPolicy } from '../src/features/cost/policy.ts';
+import { DEFAULTS, openNode } from '../../../../core/test/storage/harness.ts';
+import { backendOf } from '../../../../engines/objects/test/support/backend.ts';
+import { Bucket } from '../../../../engines/objects/test/support/bucket.ts';
+import { MemoryStore } from '../../../../engines/objects/test/support/memory-store.ts';
+import { settingsOf } from '../../../../engines/objects/test/support/settings.ts';
+import { forecasterOf, forecastPolicy } from '../../../src/features/cost/policy.ts';
 
 const [KIB, MINUTE_MS, HOUR_MS] = [1024, 60_000, 3_600_000];
 const STEP_MS = 60_000;

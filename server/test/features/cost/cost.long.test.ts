@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { command } from './node-fixture.ts';
+import { command } from '../../support/node-fixture.ts';
 
 const COLD = ['--set', 'engines.cold.use=s3', '--set', 'engines.cold.bucket=archive'];
 

@@ -6,7 +6,7 @@ import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test } from 'vitest';
-import { command, configIn, urlOf } from './node-fixture.ts';
+import { command, configIn, urlOf } from '../../support/node-fixture.ts';
 
 /** Starts one journal node for each entry, with a topic `t` of which each owns a shard. */
 async function startCluster(zones: readonly string[]) {

@@ -1,7 +1,7 @@
 /** The routes behind the dashboard's actions, without a browser. */
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { commitOffsets } from '../../test/support/commit-offsets.ts';
-import { startMessageNode } from '../../test/support/message-node.ts';
+import { commitOffsets } from '../../../../test/support/commit-offsets.ts';
+import { startMessageNode } from '../../../../test/support/message-node.ts';
 
 const node = await startMessageNode();
 const { api } = node;

@@ -1,8 +1,8 @@
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { History } from '../src/features/dashboard/history.ts';
-import { PrometheusMetrics } from '../src/metrics/prometheus.ts';
-import { command, inFolder, urlOf, withNode } from './node-fixture.ts';
+import { History } from '../../../src/features/dashboard/history.ts';
+import { PrometheusMetrics } from '../../../src/metrics/prometheus.ts';
+import { command, inFolder, urlOf, withNode } from '../../support/node-fixture.ts';
 
 const get = async (node, path) => (await fetch(`${urlOf(node)}/api/v1/${path}`)).json();
 

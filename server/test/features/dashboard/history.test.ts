@@ -1,8 +1,8 @@
 import { silentLogger } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { History } from '../src/features/dashboard/history.ts';
-import { PrometheusMetrics } from '../src/metrics/prometheus.ts';
+import { History } from '../../../src/features/dashboard/history.ts';
+import { PrometheusMetrics } from '../../../src/metrics/prometheus.ts';
 
 test('sampling continues while the process has no free file descriptor', async () => {
   const clock = new VirtualClock();

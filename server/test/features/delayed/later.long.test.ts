@@ -5,10 +5,10 @@ import { startNode } from '@robustmq/server';
 import { CompressionTypes, Kafka, logLevel, Partitioners } from 'kafkajs';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { command, configIn, inFolder, portOf, urlOf, withNode } from './node-fixture.ts';
+import { command, configIn, inFolder, portOf, urlOf, withNode } from '../../support/node-fixture.ts';
 
 const POLL_OPTIONS = { timeout: 30_000, interval: 20 };
-const ARCHIVE_ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
+const ARCHIVE_ENGINE = join(import.meta.dirname, '../../../../core/test/archive/directory-engine.ts');
 
 async function mqttClient(node, options = {}) {
   const url = `mqtt://127.0.0.1:${portOf(node, 'mqtt')}`;

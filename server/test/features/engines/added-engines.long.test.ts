@@ -3,16 +3,16 @@ import { join } from 'node:path';
 import { rowsOf } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { nodeCodec } from '../../core/src/membership/rows.ts';
-import { isSavedRow } from '../../core/src/snapshot/meta-rows.ts';
-import { startUpText } from '../src/node/start-up-message.ts';
-import { errorOf, instancesOf, run, withNodes } from './engine-nodes.ts';
-import { connectionTo, withStore } from './engine-stores.ts';
-import { command, urlOf, withNode } from './node-fixture.ts';
-import { append, recordsOf, Site } from './snapshot/site.ts';
+import { nodeCodec } from '../../../../core/src/membership/rows.ts';
+import { isSavedRow } from '../../../../core/src/snapshot/meta-rows.ts';
+import { startUpText } from '../../../src/node/start-up-message.ts';
+import { errorOf, instancesOf, run, withNodes } from '../../support/engine-nodes.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
+import { command, urlOf, withNode } from '../../support/node-fixture.ts';
+import { append, recordsOf, Site } from '../snapshots/site.ts';
 
 const ADD_COLD = 'engines add cold --use s3 --set bucket=archive';
-const THIRD_PARTY = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
+const THIRD_PARTY = join(import.meta.dirname, '../../../../core/test/archive/directory-engine.ts');
 
 /** The list that the dashboard shows. */
 const enginesOf = async (node) => (await (await fetch(`${urlOf(node)}/api/v1/engines`)).json()).engines;

@@ -1,11 +1,11 @@
 import { join } from 'node:path';
 import { encodeBatch } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { MemoryStore } from '../../engines/key-value/test/memory-store.ts';
-import { command, configIn, recordingLogger, withNode } from './node-fixture.ts';
-import { stores } from './shared-key-value-engine.ts';
+import { MemoryStore } from '../../../../engines/key-value/test/memory-store.ts';
+import { command, configIn, recordingLogger, withNode } from '../../support/node-fixture.ts';
+import { stores } from '../../support/shared-key-value-engine.ts';
 
-const ENGINE = join(import.meta.dirname, 'shared-key-value-engine.ts');
+const ENGINE = join(import.meta.dirname, '../../support/shared-key-value-engine.ts');
 const SETS = [`engines.db={ use: ${ENGINE}, path: limits }`, 'storage.maintenanceIntervalMs=100'];
 const LIMIT = 'engine db takes batches of up to 4MiB';
 

@@ -1,9 +1,9 @@
 import { StorageError, systemRandom } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { probeStore } from '../src/node/probe-store.ts';
-import { withNodes } from './engine-nodes.ts';
-import { connectionTo, withStore } from './engine-stores.ts';
-import { urlOf } from './node-fixture.ts';
+import { probeStore } from '../../../src/node/probe-store.ts';
+import { withNodes } from '../../support/engine-nodes.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
+import { urlOf } from '../../support/node-fixture.ts';
 
 test("settings that the engine's schema rejects are the caller's fault", () =>
   withStore((store) =>

@@ -1,9 +1,9 @@
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { errorOf, instancesOf, run, withNodes } from './engine-nodes.ts';
-import { connectionTo, withStore } from './engine-stores.ts';
-import { command, urlOf } from './node-fixture.ts';
-import { append } from './snapshot/site.ts';
+import { errorOf, instancesOf, run, withNodes } from '../../support/engine-nodes.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
+import { command, urlOf } from '../../support/node-fixture.ts';
+import { append } from '../snapshots/site.ts';
 
 const POLL = { timeout: 120_000 };
 const template = (store) => `engineTemplates.s3=${JSON.stringify({ ...connectionTo(store), patienceMs: 0 })}`;

@@ -3,8 +3,8 @@ import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { connectionTo, withStore } from './engine-stores.ts';
-import { command, configIn, inFolder, withNode } from './node-fixture.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
+import { command, configIn, inFolder, withNode } from '../../support/node-fixture.ts';
 
 const FAST = ['storage.maintenanceIntervalMs=20', 'storage.manifestIntervalMs=20'];
 

@@ -1,9 +1,9 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { mockService } from '../../engines/azure/test/support/mock-service.ts';
-import { startHttpFs } from '../../engines/hdfs/test/support/http-fs.ts';
-import { errorOf, instancesOf, run } from './engine-nodes.ts';
-import { connectionTo, withStore } from './engine-stores.ts';
-import { withNode } from './node-fixture.ts';
+import { mockService } from '../../../../engines/azure/test/support/mock-service.ts';
+import { startHttpFs } from '../../../../engines/hdfs/test/support/http-fs.ts';
+import { errorOf, instancesOf, run } from '../../support/engine-nodes.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
+import { withNode } from '../../support/node-fixture.ts';
 
 const templateOf = (settings) => ({ sets: [`engineTemplates.store=${JSON.stringify(settings)}`] });
 

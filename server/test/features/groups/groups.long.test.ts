@@ -1,7 +1,7 @@
 import { encodeBatch } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { FakeGroups } from './fake-groups.ts';
-import { type CommandResult, command, urlOf, withNode } from './node-fixture.ts';
+import { FakeGroups } from '../../support/fake-groups.ts';
+import { type CommandResult, command, urlOf, withNode } from '../../support/node-fixture.ts';
 
 const HOUR = 3_600_000;
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { urlOf } from '../node-fixture.ts';
+import { urlOf } from '../../support/node-fixture.ts';
 import { following, PASSWORD, startSite } from './site.ts';
 
 const poll = (read) => expect.poll(read, { timeout: 60_000 });

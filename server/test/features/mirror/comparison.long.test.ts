@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { Writer } from '../../../test/mirror/writer.ts';
-import { portOf } from '../node-fixture.ts';
+import { Writer } from '../../../../test/clients/mirror/writer.ts';
+import { portOf } from '../../support/node-fixture.ts';
 import { following, PASSWORD, startSite } from './site.ts';
 
 test('a dry run shows what force then gives up, and copy-late fetches it', async () => {

@@ -1,9 +1,9 @@
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { connectKafka } from '../../../test/access/kafka-client.ts';
-import { CODES, RemotingWire } from '../../../test/support/remoting-wire.ts';
-import { portOf } from '../node-fixture.ts';
+import { connectKafka } from '../../../../test/clients/access/kafka-client.ts';
+import { CODES, RemotingWire } from '../../../../test/support/remoting-wire.ts';
+import { portOf } from '../../support/node-fixture.ts';
 import { following, startSite } from './site.ts';
 
 const BROKERS = [

@@ -3,11 +3,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { MemoryMeta } from '@robustmq/core/testing';
 import mqtt from 'mqtt';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { SourceClient } from '../../../brokers/kafka/src/mirror/client/source-client.ts';
-import { CODES, RemotingWire } from '../../../test/support/remoting-wire.ts';
-import { PASSWORD as AMQP_PASSWORD, channelOn, drainQueue, send } from '../amqp/clients.ts';
-import { run, withNodes } from '../engine-nodes.ts';
-import { portOf } from '../node-fixture.ts';
+import { SourceClient } from '../../../../brokers/kafka/src/mirror/client/source-client.ts';
+import { CODES, RemotingWire } from '../../../../test/support/remoting-wire.ts';
+import { PASSWORD as AMQP_PASSWORD, channelOn, drainQueue, send } from '../../protocols/amqp/clients.ts';
+import { run, withNodes } from '../../support/engine-nodes.ts';
+import { portOf } from '../../support/node-fixture.ts';
 import { following, PASSWORD, startSite } from './site.ts';
 
 const AMQP = 'brokers.amqp.port=0';

@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import { readUsedFeatures } from '@robustmq/core/internal';
 import { expect, test } from 'vitest';
-import { at, committedOf, marker, mirrorOn } from '../../core/test/mirror/source-log.ts';
-import { connectionTo, withStore } from './engine-stores.ts';
-import { command } from './node-fixture.ts';
-import { Site } from './snapshot/site.ts';
+import { at, committedOf, marker, mirrorOn } from '../../../../core/test/mirror/source-log.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
+import { command } from '../../support/node-fixture.ts';
+import { Site } from '../snapshots/site.ts';
 
-const DIRECTORY_ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
+const DIRECTORY_ENGINE = join(import.meta.dirname, '../../../../core/test/archive/directory-engine.ts');
 const COPIED = '501:b 700:c 702:d';
 
 /** It starts inside a batch, has holes and an orphaned transaction, and ends with an open one. */

@@ -1,10 +1,10 @@
 import kafkajs from 'kafkajs';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { exactRecords, message, timedBatch } from '../../../brokers/kafka/test/mirror/raw-records.ts';
-import { rawSource } from '../../../brokers/kafka/test/mirror/raw-source.ts';
-import { connectKafka } from '../../../test/access/kafka-client.ts';
-import { portOf, urlOf } from '../node-fixture.ts';
+import { exactRecords, message, timedBatch } from '../../../../brokers/kafka/test/mirror/raw-records.ts';
+import { rawSource } from '../../../../brokers/kafka/test/mirror/raw-source.ts';
+import { connectKafka } from '../../../../test/clients/access/kafka-client.ts';
+import { portOf, urlOf } from '../../support/node-fixture.ts';
 import { following, startSite } from './site.ts';
 
 const poll = (read) => expect.poll(read, { timeout: 60_000 });

@@ -3,11 +3,11 @@ import { createServer } from 'node:http';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { LocalNodes, MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
-import { SchemaRegistry } from '../../../brokers/common/src/schemas/registry.ts';
-import { openNode } from '../../../core/test/storage/harness.ts';
-import { RequestPacer } from '../../src/features/mirror/request-pacer.ts';
-import { SchemaMirror } from '../../src/features/mirror/schema-mirror.ts';
-import { SourceRegistry } from '../../src/features/mirror/source-registry.ts';
+import { SchemaRegistry } from '../../../../brokers/common/src/schemas/registry.ts';
+import { openNode } from '../../../../core/test/storage/harness.ts';
+import { RequestPacer } from '../../../src/features/mirror/request-pacer.ts';
+import { SchemaMirror } from '../../../src/features/mirror/schema-mirror.ts';
+import { SourceRegistry } from '../../../src/features/mirror/source-registry.ts';
 import { following, startSite } from './site.ts';
 
 const poll = (read) => expect.poll(read, { timeout: 60_000 });

@@ -1,7 +1,7 @@
 /** Mirrors, and `topic restore` on either side. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Copier } from '../../../core/src/mirror/copier.ts';
-import { append, recordsOf } from '../snapshot/site.ts';
+import { Copier } from '../../../../core/src/mirror/copier.ts';
+import { append, recordsOf } from '../snapshots/site.ts';
 import { following, startSite } from './site.ts';
 
 const SNAPSHOTS = ['snapshots.dir=./snapshots'];

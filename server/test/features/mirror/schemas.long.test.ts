@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { expect, onTestFinished, test } from 'vitest';
-import { urlOf } from '../node-fixture.ts';
+import { urlOf } from '../../support/node-fixture.ts';
 import { following, startSite } from './site.ts';
 
 const poll = (read) => expect.poll(read, { timeout: 60_000 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { onTestFinished } from 'vitest';
-import { command, configIn, portOf, urlOf } from '../node-fixture.ts';
+import { command, configIn, portOf, urlOf } from '../../support/node-fixture.ts';
 
 /** A node that runs until the end of the test. `run` returns a command's output, and throws its error. */
 export async function startSite(sets = []) {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { channelOn, drainQueue, send } from '../amqp/clients.ts';
-import { urlOf } from '../node-fixture.ts';
+import { channelOn, drainQueue, send } from '../../protocols/amqp/clients.ts';
+import { urlOf } from '../../support/node-fixture.ts';
 import { following, startSite } from './site.ts';
 
 const AMQP = 'brokers.amqp.port=0';

@@ -8,13 +8,13 @@ import { servicesOf } from '@robustmq/core/internal';
 import { connect } from 'amqplib';
 import { Kafka } from 'kafkajs';
 import { afterAll, expect, test, vi } from 'vitest';
-import { applyRetention } from '../../core/src/shard/upkeep/retention.ts';
-import { firstSorted } from '../src/features/queues/first-sorted.ts';
-import { LocalQueues } from '../src/features/queues/local-queues.ts';
-import { QueueSampler } from '../src/features/queues/sampler.ts';
-import { startNode } from '../src/index.ts';
-import { backlogsAt, commitOffset, fill } from './backlogs.ts';
-import { command, configIn, portOf, urlOf } from './node-fixture.ts';
+import { applyRetention } from '../../../../core/src/shard/upkeep/retention.ts';
+import { firstSorted } from '../../../src/features/queues/first-sorted.ts';
+import { LocalQueues } from '../../../src/features/queues/local-queues.ts';
+import { QueueSampler } from '../../../src/features/queues/sampler.ts';
+import { startNode } from '../../../src/index.ts';
+import { backlogsAt, commitOffset, fill } from '../../support/backlogs.ts';
+import { command, configIn, portOf, urlOf } from '../../support/node-fixture.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'robust-backlogs-'));
 const sets = [

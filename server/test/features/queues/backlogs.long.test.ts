@@ -1,11 +1,11 @@
 import { connect } from 'amqplib';
 import { expect, test } from 'vitest';
-import { bridgesSetting, Link } from '../../test/support/bridge-site.ts';
-import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
-import { scriptedBroker } from '../../test/support/scripted-mqtt-broker.ts';
-import { ServerProcess } from '../../test/support/server-process.ts';
-import { backlogsAt, commitOffset, fill } from './backlogs.ts';
-import { inFolder } from './node-fixture.ts';
+import { bridgesSetting, Link } from '../../../../test/support/bridge-site.ts';
+import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
+import { scriptedBroker } from '../../../../test/support/scripted-mqtt-broker.ts';
+import { ServerProcess } from '../../../../test/support/server-process.ts';
+import { backlogsAt, commitOffset, fill } from '../../support/backlogs.ts';
+import { inFolder } from '../../support/node-fixture.ts';
 
 const POLL_OPTIONS = { timeout: 90_000, interval: 250 };
 const READY = { stored: 300, log: 7, workers: 18, pullers: 15 };

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { urlOf, withNode } from './node-fixture.ts';
+import { urlOf, withNode } from '../../support/node-fixture.ts';
 
 const [QUEUE, JOBS, FAILED] = ['group work', 'topic jobs', 'topic failed'];
 const IDS = { ids: ['0:0'] };

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { CompressionTypes, Kafka, logLevel, Partitioners } from 'kafkajs';
 import mqtt from 'mqtt';
 import { expect, test } from 'vitest';
-import { command, portOf, urlOf, withNode } from './node-fixture.ts';
+import { command, portOf, urlOf, withNode } from '../../support/node-fixture.ts';
 
 const POLL_OPTIONS = { timeout: 30_000 };
 

@@ -1,6 +1,6 @@
 import avsc from 'avsc';
 import { afterAll, expect, test } from 'vitest';
-import { startPlantedNode } from './planted-node.ts';
+import { startPlantedNode } from '../../support/planted-node.ts';
 
 const node = await startPlantedNode();
 afterAll(() => node.stop());

@@ -3,9 +3,9 @@ import { encodeBatch } from '@robustmq/core';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { expect, test } from 'vitest';
-import { writeCrc } from '../../core/src/batch/check.ts';
-import { KafkaWire } from '../../test/support/kafka-wire.ts';
-import { command, portOf, urlOf, withNode } from './node-fixture.ts';
+import { writeCrc } from '../../../../core/src/batch/check.ts';
+import { KafkaWire } from '../../../../test/support/kafka-wire.ts';
+import { command, portOf, urlOf, withNode } from '../../support/node-fixture.ts';
 
 const batchOf = (value, headers = []) =>
   Buffer.from(encodeBatch([{ timestamp: Date.now(), key: null, value: Buffer.from(value), headers }]));

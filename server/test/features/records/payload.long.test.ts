@@ -2,7 +2,7 @@ import { buffer } from 'node:stream/consumers';
 import avro from 'avsc';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { formatPayload } from '../dashboard/payload.ts';
+import { formatPayload } from '../../../dashboard/payload.ts';
 
 const fields = {
   id: 'long',

@@ -2,9 +2,9 @@
 import { EXPIRY_HEADERS } from '@robustmq/core';
 import { connectAsync } from 'mqtt';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { TLS } from '../../test/support/dial.ts';
-import { startMessageNode } from '../../test/support/message-node.ts';
-import { command, urlOf, withNode } from './node-fixture.ts';
+import { TLS } from '../../../../test/support/dial.ts';
+import { startMessageNode } from '../../../../test/support/message-node.ts';
+import { command, urlOf, withNode } from '../../support/node-fixture.ts';
 
 const node = await startMessageNode();
 const { api } = node;

@@ -3,11 +3,11 @@ import { systemClock } from '@robustmq/core';
 import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Peer } from '../../brokers/mqtt/test/peer.ts';
-import { isFullRun } from '../../test/support/seeds.ts';
-import { ServerProcess } from '../../test/support/server-process.ts';
-import { NodeReports } from '../src/admin/node-reports.ts';
-import { command, inFolder, portOf, urlOf, withNode } from './node-fixture.ts';
+import { Peer } from '../../../../brokers/mqtt/test/peer.ts';
+import { isFullRun } from '../../../../test/support/seeds.ts';
+import { ServerProcess } from '../../../../test/support/server-process.ts';
+import { NodeReports } from '../../../src/admin/node-reports.ts';
+import { command, inFolder, portOf, urlOf, withNode } from '../../support/node-fixture.ts';
 
 const PERSISTENT_SESSION = { clean: false, properties: { sessionExpiryInterval: 600 } };
 const PRESENCE_TOPIC = '__robust.mqtt.presence';

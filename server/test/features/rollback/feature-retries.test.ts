@@ -2,8 +2,8 @@ import { StorageError, silentLogger, systemRandom } from '@robustmq/core';
 import { changeUsedFeatures, nodeCodec, readUsedFeatures } from '@robustmq/core/internal';
 import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
 import { expect, test, vi } from 'vitest';
-import { FeatureFence } from '../src/features/rollback/feature-fence.ts';
-import { Rollback } from '../src/features/rollback/rollback.ts';
+import { FeatureFence } from '../../../src/features/rollback/feature-fence.ts';
+import { Rollback } from '../../../src/features/rollback/rollback.ts';
 
 const DAY = 86_400_000;
 const unavailable = () => new StorageError('META_UNAVAILABLE', 'no leader');

@@ -4,11 +4,11 @@ import { systemRandom } from '@robustmq/core';
 import { changeUsedFeatures, FEATURES, nodeCodec, readUsedFeatures } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { mirrorOn } from '../../core/test/mirror/source-log.ts';
-import { backlogsAt } from './backlogs.ts';
-import { errorOf, run, withNodes } from './engine-nodes.ts';
-import { FEATURE_SETS, USES } from './feature-uses.ts';
-import { command, portOf, urlOf } from './node-fixture.ts';
+import { mirrorOn } from '../../../../core/test/mirror/source-log.ts';
+import { backlogsAt } from '../../support/backlogs.ts';
+import { errorOf, run, withNodes } from '../../support/engine-nodes.ts';
+import { FEATURE_SETS, USES } from '../../support/feature-uses.ts';
+import { command, portOf, urlOf } from '../../support/node-fixture.ts';
 
 const A633BC55 = 'disposable direct-writes archive-tiers added-engines password-hashes rule-exclusions'
   .split(' ')
@@ -53,12 +53,12 @@ test('every feature is tried', () => {
     'machines',
     'mqtt-presence',
     ...Object.keys(USES.tables.implies),
-    // in amqp/names.long.test.ts
+    // in ../../protocols/amqp/names.long.test.ts
     'amqp-separate-topics',
-    // in batch-limits.long.test.ts
+    // in ../engines/batch-limits.long.test.ts
     'split-values',
     'trims-in-place',
-    // in snapshot/topic-restore.long.test.ts
+    // in ../snapshots/topic-restore.long.test.ts
     'kept-segments',
   ];
   expect(tried.sort()).toEqual(Object.keys(FEATURES).sort());

@@ -2,10 +2,10 @@ import { SCHEMA_LIMITS } from '@robustmq/broker-common';
 import { encodeBatch } from '@robustmq/core';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { KafkaWire } from '../../test/support/kafka-wire.ts';
-import { CODES, RemotingWire } from '../../test/support/remoting-wire.ts';
-import { channelOn, http, send } from './amqp/clients.ts';
-import { command, portOf, withNode } from './node-fixture.ts';
+import { KafkaWire } from '../../../../test/support/kafka-wire.ts';
+import { CODES, RemotingWire } from '../../../../test/support/remoting-wire.ts';
+import { channelOn, http, send } from '../../protocols/amqp/clients.ts';
+import { command, portOf, withNode } from '../../support/node-fixture.ts';
 
 const sets = ['brokers.amqp.port=0', 'brokers.rocketmq.port=0', 'brokers.rocketmq.remoting.port=0'];
 const BACKTRACKING_VALUE = `"${'a'.repeat(60)}!"`;

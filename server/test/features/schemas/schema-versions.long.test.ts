@@ -1,7 +1,7 @@
 /** Values without a schema id after compatible changes, in the Admin API and in tables. */
 import { afterAll, expect, test } from 'vitest';
-import { openEncoder } from '../../tables/test/parquet/harness.ts';
-import { startPlantedNode } from './planted-node.ts';
+import { openEncoder } from '../../../../tables/test/parquet/harness.ts';
+import { startPlantedNode } from '../../support/planted-node.ts';
 
 const node = await startPlantedNode();
 afterAll(() => node.stop());

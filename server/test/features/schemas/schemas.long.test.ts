@@ -7,8 +7,8 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { KafkaWire } from '../../test/support/kafka-wire.ts';
-import { command, configIn, portOf, urlOf } from './node-fixture.ts';
+import { KafkaWire } from '../../../../test/support/kafka-wire.ts';
+import { command, configIn, portOf, urlOf } from '../../support/node-fixture.ts';
 
 /** Two nodes that share a Meta. Schemas are registered on the first, and records are sent to the second. */
 const meta = new MemoryMeta();

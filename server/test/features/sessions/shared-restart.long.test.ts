@@ -1,8 +1,8 @@
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { Peer } from '../../brokers/mqtt/test/peer.ts';
-import { configIn, inFolder, portOf } from './node-fixture.ts';
+import { Peer } from '../../../../brokers/mqtt/test/peer.ts';
+import { configIn, inFolder, portOf } from '../../support/node-fixture.ts';
 
 test("a stopping node stores its shared subscriptions' progress before it closes Meta", () =>
   inFolder(async (folder) => {

@@ -8,12 +8,12 @@ import { decodeRecords, forEachBatch } from '@robustmq/core';
 import { NAME_INDEX_TOPIC } from '@robustmq/core/internal';
 import { CompressionTypes, Kafka, logLevel } from 'kafkajs';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { Watcher } from '../../test/support/bridge-site.ts';
-import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
-import { KafkaWire } from '../../test/support/kafka-wire.ts';
-import { BIN } from '../../test/support/server-process.ts';
-import { indexMetric, SleepingFleet } from '../../test/support/sleeping-fleet.ts';
-import { until } from '../../test/support/wait.ts';
+import { Watcher } from '../../../../test/support/bridge-site.ts';
+import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
+import { KafkaWire } from '../../../../test/support/kafka-wire.ts';
+import { BIN } from '../../../../test/support/server-process.ts';
+import { indexMetric, SleepingFleet } from '../../../../test/support/sleeping-fleet.ts';
+import { until } from '../../../../test/support/wait.ts';
 
 async function startNode(more = []) {
   const folder = await mkdtemp(join(tmpdir(), 'robust-sleeping-'));

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { append, recordsOf, Site } from './site.ts';
 
-const DIRECTORY_ENGINE = join(import.meta.dirname, '../../../core/test/archive/directory-engine.ts');
+const DIRECTORY_ENGINE = join(import.meta.dirname, '../../../../core/test/archive/directory-engine.ts');
 
 test('a restored snapshot keeps archive.within, whether the topic or a rule set it', async () => {
   const site = await Site.open();

@@ -6,9 +6,9 @@ import { loadConfig } from '@robustmq/core/config';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { codeBlocksOf } from '../../../test/support/manual-section.ts';
-import { connectionTo, withStore } from '../engine-stores.ts';
-import { command, FREE_PORTS, inFolder } from '../node-fixture.ts';
+import { codeBlocksOf } from '../../../../test/support/manual-section.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
+import { command, FREE_PORTS, inFolder } from '../../support/node-fixture.ts';
 import { append, nextSnapshot, recordsOf } from './site.ts';
 
 const POLL = { timeout: 60_000, interval: 300 };

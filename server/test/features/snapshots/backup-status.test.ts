@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { backupStatus, backupWarnings } from '../../src/features/snapshots/backup-status.ts';
+import { backupStatus, backupWarnings } from '../../../src/features/snapshots/backup-status.ts';
 
 const NOW = 1_900_000_000_000;
 const HOUR_MS = 3_600_000;

@@ -1,8 +1,8 @@
 import { cp, rename, rm } from 'node:fs/promises';
 import { expect, test } from 'vitest';
-import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
-import { connectionTo, withStore } from './engine-stores.ts';
-import { command, inFolder } from './node-fixture.ts';
+import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
+import { command, inFolder } from '../../support/node-fixture.ts';
 
 const FAST = ['storage.maintenanceIntervalMs=200', 'storage.manifestIntervalMs=200'];
 

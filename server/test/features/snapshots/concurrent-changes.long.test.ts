@@ -4,12 +4,12 @@ import { StorageError, systemClock, systemRandom } from '@robustmq/core';
 import { pruneSnapshots, type TakeOptions, takeSnapshot } from '@robustmq/core/snapshot';
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { SnapshotFolder } from '../../../core/src/snapshot/folder.ts';
-import { ExactlyOnce } from '../../../test/crash/transactions/exactly-once.ts';
-import { expectRestored } from '../../../test/crash/transactions/restored.ts';
-import { socketsTo } from '../../../test/crash/transactions/sockets.ts';
-import { directoryStore } from '../../src/features/snapshots/directory-store.ts';
-import { command, portOf } from '../node-fixture.ts';
+import { SnapshotFolder } from '../../../../core/src/snapshot/folder.ts';
+import { ExactlyOnce } from '../../../../test/faults/crash/transactions/exactly-once.ts';
+import { expectRestored } from '../../../../test/faults/crash/transactions/restored.ts';
+import { socketsTo } from '../../../../test/faults/crash/transactions/sockets.ts';
+import { directoryStore } from '../../../src/features/snapshots/directory-store.ts';
+import { command, portOf } from '../../support/node-fixture.ts';
 import { append, numberedValues, recordsOf, Site, type SiteNode, shardOf } from './site.ts';
 
 const FREQUENT_MAINTENANCE = ['storage.maintenanceIntervalMs=10', 'storage.deleteGraceMs=0'];

@@ -1,9 +1,9 @@
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { readSchedule } from '../../../core/src/snapshot/scheduled/row.ts';
-import { withStore } from '../engine-stores.ts';
-import { lake } from '../table-stores/tables.ts';
+import { readSchedule } from '../../../../core/src/snapshot/scheduled/row.ts';
+import { withStore } from '../../support/engine-stores.ts';
+import { lake } from '../tables/tables.ts';
 import { append, recordsOf, Site } from './site.ts';
 
 const POLL_OPTIONS = { timeout: 30_000, interval: 100 };

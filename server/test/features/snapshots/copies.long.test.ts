@@ -3,13 +3,13 @@ import { cpSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { encodeBatch, silentLogger } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
-import { startHttpFs } from '../../engines/hdfs/test/support/http-fs.ts';
-import { readTable } from '../../test/released/a633bc55/iceberg.mjs';
-import { run } from './engine-nodes.ts';
-import { connectionTo, withStore } from './engine-stores.ts';
-import { command, urlOf } from './node-fixture.ts';
-import { append, recordsOf, Site, shardOf } from './snapshot/site.ts';
-import { tableWith } from './table-stores/tables.ts';
+import { startHttpFs } from '../../../../engines/hdfs/test/support/http-fs.ts';
+import { readTable } from '../../../../test/released/a633bc55/iceberg.mjs';
+import { run } from '../../support/engine-nodes.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
+import { command, urlOf } from '../../support/node-fixture.ts';
+import { tableWith } from '../tables/tables.ts';
+import { append, recordsOf, Site, shardOf } from './site.ts';
 
 const FAST = ['storage.maintenanceIntervalMs=100', 'storage.manifestIntervalMs=100', 'storage.deleteGraceMs=0'];
 const POLL = { timeout: 30_000, interval: 300 };
@@ -21,8 +21,8 @@ const ENGINES = {
     onTestFinished(() => server.close());
     return { use: 'hdfs', nameNodes: [server.address], path: '/robust', user: 'robust' };
   },
-  'an object plug-in': plugIn('../../engines/objects/test/simple/folder-engine.ts'),
-  'a key-value plug-in': plugIn('shared-key-value-engine.ts'),
+  'an object plug-in': plugIn('../../../../engines/objects/test/simple/folder-engine.ts'),
+  'a key-value plug-in': plugIn('../../support/shared-key-value-engine.ts'),
 };
 
 const valuesOf = async (node, topic) => (await recordsOf(node, topic)).map((line) => line.split(' ')[1]);

@@ -3,10 +3,10 @@ import { cp, mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'node
 import { join } from 'node:path';
 import { StorageError } from '@robustmq/core';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { SnapshotFolder } from '../../../core/src/snapshot/folder.ts';
-import { ROW_SHAPE } from '../../../core/src/snapshot/format.ts';
-import { run } from '../engine-nodes.ts';
-import { connectionTo, withStore } from '../engine-stores.ts';
+import { SnapshotFolder } from '../../../../core/src/snapshot/folder.ts';
+import { ROW_SHAPE } from '../../../../core/src/snapshot/format.ts';
+import { run } from '../../support/engine-nodes.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
 import { append, nextSnapshot, recordsOf, Site } from './site.ts';
 
 const POLL = { timeout: 60_000, interval: 200 };

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { bridgesSetting, numbered, Watcher } from '../../../test/support/bridge-site.ts';
-import { scriptedBroker } from '../../../test/support/scripted-mqtt-broker.ts';
+import { bridgesSetting, numbered, Watcher } from '../../../../test/support/bridge-site.ts';
+import { scriptedBroker } from '../../../../test/support/scripted-mqtt-broker.ts';
 import { Site } from './site.ts';
 
 test("a restored node sends a bridge's backlog", async () => {

@@ -1,8 +1,8 @@
 import { generate } from 'mqtt-packet';
 import { expect, onTestFinished, test } from 'vitest';
-import { Wire } from '../../../brokers/mqtt/test/wire.ts';
-import { bridgesSetting } from '../../../test/support/bridge-site.ts';
-import { scriptedBroker } from '../../../test/support/scripted-mqtt-broker.ts';
+import { Wire } from '../../../../brokers/mqtt/test/wire.ts';
+import { bridgesSetting } from '../../../../test/support/bridge-site.ts';
+import { scriptedBroker } from '../../../../test/support/scripted-mqtt-broker.ts';
 import { recordsOf, Site } from './site.ts';
 
 async function restore(site, old, data, ...flags) {

@@ -1,8 +1,8 @@
 import { systemClock, systemRandom } from '@robustmq/core';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Bucket } from '../../../engines/objects/test/support/bucket.ts';
-import { HttpStore } from '../../../engines/s3/test/support/http-store.ts';
-import { command } from '../node-fixture.ts';
+import { Bucket } from '../../../../engines/objects/test/support/bucket.ts';
+import { HttpStore } from '../../../../engines/s3/test/support/http-store.ts';
+import { command } from '../../support/node-fixture.ts';
 import { append, nextSnapshot, recordsOf, Site } from './site.ts';
 
 vi.setConfig({ testTimeout: 120_000 });

@@ -1,6 +1,6 @@
 /** A table that begins on a restored topic must not take the restore's gap for records. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { LogCopy } from '../../../tables/src/log-copy.ts';
+import { LogCopy } from '../../../../tables/src/log-copy.ts';
 import { startSite } from '../mirror/site.ts';
 import { append, shardOf } from './site.ts';
 

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { CODES, RemotingWire } from '../../../test/support/remoting-wire.ts';
-import { portOf } from '../node-fixture.ts';
+import { CODES, RemotingWire } from '../../../../test/support/remoting-wire.ts';
+import { portOf } from '../../support/node-fixture.ts';
 import { recordsOf, Site } from './site.ts';
 
 const [HALF, COMMIT] = [4, 8];

@@ -2,11 +2,11 @@ import { mkdir, readdir, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test, vi } from 'vitest';
-import { codeBlocksOf } from '../../../test/support/manual-section.ts';
-import { run, withNodes } from '../engine-nodes.ts';
-import { connectionTo, withStore } from '../engine-stores.ts';
-import { command, urlOf } from '../node-fixture.ts';
-import { tableWith } from '../table-stores/tables.ts';
+import { codeBlocksOf } from '../../../../test/support/manual-section.ts';
+import { run, withNodes } from '../../support/engine-nodes.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
+import { command, urlOf } from '../../support/node-fixture.ts';
+import { tableWith } from '../tables/tables.ts';
 import { append, nextSnapshot, recordsOf, Site } from './site.ts';
 
 vi.setConfig({ testTimeout: 180_000 });

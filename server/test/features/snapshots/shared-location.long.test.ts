@@ -2,10 +2,10 @@ import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
-import { ERRORS } from '../../src/features/snapshots/errors-explained.ts';
-import { run, withNodes } from '../engine-nodes.ts';
-import { connectionTo, withStore } from '../engine-stores.ts';
-import { command } from '../node-fixture.ts';
+import { ERRORS } from '../../../src/features/snapshots/errors-explained.ts';
+import { run, withNodes } from '../../support/engine-nodes.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
+import { command } from '../../support/node-fixture.ts';
 import { append, nextSnapshot, recordsOf, Site } from './site.ts';
 
 vi.setConfig({ testTimeout: 180_000 });

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { decodeRecords, encodeBatch, forEachBatch, isVisibleToReaders, type Meta, silentLogger } from '@robustmq/core';
 import { type RunningNode, startNode } from '@robustmq/server';
 import { expect, onTestFinished } from 'vitest';
-import { nameAt } from '../../../core/src/snapshot/format.ts';
-import { type CommandResult, command, configIn } from '../node-fixture.ts';
+import { nameAt } from '../../../../core/src/snapshot/format.ts';
+import { type CommandResult, command, configIn } from '../../support/node-fixture.ts';
 
 export interface SiteNode extends RunningNode {
   readonly meta: Meta;

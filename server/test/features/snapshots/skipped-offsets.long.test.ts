@@ -2,10 +2,10 @@
 import { encodeBatch, systemClock } from '@robustmq/core';
 import amqp from 'amqplib';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { connectKafka } from '../../../test/access/kafka-client.ts';
-import { messagesOf, RemotingWire } from '../../../test/support/remoting-wire.ts';
-import { channelOn, http, PASSWORD } from '../amqp/clients.ts';
-import { command, portOf, urlOf } from '../node-fixture.ts';
+import { connectKafka } from '../../../../test/clients/access/kafka-client.ts';
+import { messagesOf, RemotingWire } from '../../../../test/support/remoting-wire.ts';
+import { channelOn, http, PASSWORD } from '../../protocols/amqp/clients.ts';
+import { command, portOf, urlOf } from '../../support/node-fixture.ts';
 import { append, recordsOf, Site, shardOf } from './site.ts';
 
 const SETS = ['snapshots.dir=./snapshots', 'brokers.amqp.port=0'];

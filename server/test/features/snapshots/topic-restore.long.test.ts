@@ -4,12 +4,12 @@ import { encodeBatch } from '@robustmq/core';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Request, Status } from '../../../brokers/rocketmq/src/remoting/codes.ts';
-import { restoringKey } from '../../../core/src/topics/table.ts';
-import { connectKafka } from '../../../test/access/kafka-client.ts';
-import { RemotingWire } from '../../../test/support/remoting-wire.ts';
-import { connectionTo, withStore } from '../engine-stores.ts';
-import { command, portOf, urlOf } from '../node-fixture.ts';
+import { Request, Status } from '../../../../brokers/rocketmq/src/remoting/codes.ts';
+import { restoringKey } from '../../../../core/src/topics/table.ts';
+import { connectKafka } from '../../../../test/clients/access/kafka-client.ts';
+import { RemotingWire } from '../../../../test/support/remoting-wire.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
+import { command, portOf, urlOf } from '../../support/node-fixture.ts';
 import { append, nextSnapshot, recordsOf, Site } from './site.ts';
 
 vi.setConfig({ testTimeout: 120_000 });

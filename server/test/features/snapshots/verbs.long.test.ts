@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { encodeBatch, systemClock, systemRandom } from '@robustmq/core';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { presenceOf } from '../../../brokers/mqtt/test/event-watcher.ts';
-import { Bucket } from '../../../engines/objects/test/support/bucket.ts';
-import { HttpStore } from '../../../engines/s3/test/support/http-store.ts';
-import { command, portOf, urlOf } from '../node-fixture.ts';
+import { presenceOf } from '../../../../brokers/mqtt/test/event-watcher.ts';
+import { Bucket } from '../../../../engines/objects/test/support/bucket.ts';
+import { HttpStore } from '../../../../engines/s3/test/support/http-store.ts';
+import { command, portOf, urlOf } from '../../support/node-fixture.ts';
 import { append, numberedValues, recordsOf, Site, shardOf } from './site.ts';
 
 const SMALL_SEGMENTS = { overrides: { segment: { bytes: 1024 } } };

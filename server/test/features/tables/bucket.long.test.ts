@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { errorOf, run, withNodes } from '../engine-nodes.ts';
-import { connectionTo, withStore } from '../engine-stores.ts';
-import { command, urlOf, withNode } from '../node-fixture.ts';
+import { errorOf, run, withNodes } from '../../support/engine-nodes.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
+import { command, urlOf, withNode } from '../../support/node-fixture.ts';
 import { get, lake, POLL, tablesOf, tableWith, warningsOf } from './tables.ts';
 
 test.each(['aws', 'minio'])(

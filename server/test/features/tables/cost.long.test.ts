@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { run } from '../engine-nodes.ts';
-import { withStore } from '../engine-stores.ts';
-import { command, urlOf, withNode } from '../node-fixture.ts';
-import { tablesAt } from '../table-fixture.ts';
+import { run } from '../../support/engine-nodes.ts';
+import { withStore } from '../../support/engine-stores.ts';
+import { command, urlOf, withNode } from '../../support/node-fixture.ts';
+import { tablesAt } from '../../support/table-fixture.ts';
 import { lake, tableWith } from './tables.ts';
 
 test('the forecast counts the data files that tables.memoryBytes allows', () => {

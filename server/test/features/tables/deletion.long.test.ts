@@ -3,11 +3,11 @@ import { encodeBatch } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { Kafka, logLevel } from 'kafkajs';
 import { expect, test } from 'vitest';
-import { RemotingWire } from '../../../test/support/remoting-wire.ts';
-import { channelOn } from '../amqp/clients.ts';
-import { run, withNodes } from '../engine-nodes.ts';
-import { portOf, withNode } from '../node-fixture.ts';
-import { append } from '../snapshot/site.ts';
+import { RemotingWire } from '../../../../test/support/remoting-wire.ts';
+import { channelOn } from '../../protocols/amqp/clients.ts';
+import { run, withNodes } from '../../support/engine-nodes.ts';
+import { portOf, withNode } from '../../support/node-fixture.ts';
+import { append } from '../snapshots/site.ts';
 import { get, POLL, tablesOf, tableWith } from './tables.ts';
 
 const DELETE_TOPIC_IN_BROKER = 215;

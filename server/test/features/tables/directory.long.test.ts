@@ -3,8 +3,8 @@ import { chmod, readdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock, systemRandom } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { TableDirectory } from '../../src/features/tables/table-directory.ts';
-import { inFolder } from '../node-fixture.ts';
+import { TableDirectory } from '../../../src/features/tables/table-directory.ts';
+import { inFolder } from '../../support/node-fixture.ts';
 
 const BYTES = Buffer.from('1');
 const directoryAt = (root, clock = systemClock) => new TableDirectory(root, { clock, random: systemRandom });

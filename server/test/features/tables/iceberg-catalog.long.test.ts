@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { urlOf, withNode } from './node-fixture.ts';
-import { tablesAt } from './table-fixture.ts';
+import { urlOf, withNode } from '../../support/node-fixture.ts';
+import { tablesAt } from '../../support/table-fixture.ts';
 
 const NAMESPACES = '/iceberg/v1/namespaces';
 const TABLES = `${NAMESPACES}/topics/tables`;

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { run, withNodes } from '../engine-nodes.ts';
-import { withStore } from '../engine-stores.ts';
-import { command } from '../node-fixture.ts';
-import { append, Site, shardOf } from '../snapshot/site.ts';
+import { run, withNodes } from '../../support/engine-nodes.ts';
+import { withStore } from '../../support/engine-stores.ts';
+import { command } from '../../support/node-fixture.ts';
+import { append, Site, shardOf } from '../snapshots/site.ts';
 import { get, lake, POLL, tablesOf, tableWith, warningsOf } from './tables.ts';
 
 /** Prints whether the package is loaded, after a node without tables has run and after one with a table has. */
@@ -21,7 +21,7 @@ registerHooks({
     return next(specifier, context);
   },
 });
-const { command, withNode } = await import('../node-fixture.ts');
+const { command, withNode } = await import('../../support/node-fixture.ts');
 await withNode({}, async (node) => {
   for (const line of ['pub t one', 'table ls', 'cost', 'status']) await command(line.split(' '), { node });
 });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { errorOf, run, withNodes } from '../engine-nodes.ts';
-import { connectionTo, withStore } from '../engine-stores.ts';
+import { errorOf, run, withNodes } from '../../support/engine-nodes.ts';
+import { connectionTo, withStore } from '../../support/engine-stores.ts';
 
 test('a table in a store that denies listing is refused or reported, with the name of the permission', () =>
   withStore((store) =>

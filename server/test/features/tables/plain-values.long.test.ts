@@ -3,10 +3,10 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { connectAsync } from 'mqtt';
 import { expect, test } from 'vitest';
-import { rowsOf } from '../../../tables/test/parquet/harness.ts';
-import { run } from '../engine-nodes.ts';
-import { portOf, urlOf } from '../node-fixture.ts';
-import { Site } from '../snapshot/site.ts';
+import { rowsOf } from '../../../../tables/test/parquet/harness.ts';
+import { run } from '../../support/engine-nodes.ts';
+import { portOf, urlOf } from '../../support/node-fixture.ts';
+import { Site } from '../snapshots/site.ts';
 import { get, tableWith } from './tables.ts';
 
 const [FLOATS, DOUBLE] = [{ celsius: 'float', humidity: 'float' }, { celsius: 'double' }];

@@ -3,11 +3,11 @@ import { ALL_INTERNAL_TOPICS, tableSettingsOf } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { Kafka, logLevel } from 'kafkajs';
 import { expect, test } from 'vitest';
-import { nodeCodec } from '../../../core/src/membership/rows.ts';
-import { restoredOverrides } from '../../../core/src/snapshot/restored-settings.ts';
-import { errorOf, run, withNodes } from '../engine-nodes.ts';
-import { withStore } from '../engine-stores.ts';
-import { command, configIn, inFolder, portOf, withNode } from '../node-fixture.ts';
+import { nodeCodec } from '../../../../core/src/membership/rows.ts';
+import { restoredOverrides } from '../../../../core/src/snapshot/restored-settings.ts';
+import { errorOf, run, withNodes } from '../../support/engine-nodes.ts';
+import { withStore } from '../../support/engine-stores.ts';
+import { command, configIn, inFolder, portOf, withNode } from '../../support/node-fixture.ts';
 import { lake, POLL, warningsOf } from './tables.ts';
 
 const rule = (table) => `topics=[{ match: "t*", table: ${table} }]`;

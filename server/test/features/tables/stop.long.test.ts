@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { readTable } from '../../../test/released/a633bc55/iceberg.mjs';
-import { run, withNodes } from '../engine-nodes.ts';
-import { append } from '../snapshot/site.ts';
+import { readTable } from '../../../../test/released/a633bc55/iceberg.mjs';
+import { run, withNodes } from '../../support/engine-nodes.ts';
+import { append } from '../snapshots/site.ts';
 import { tableWith } from './tables.ts';
 
 const SETS = ['tables.dir=./shared', 'node.drainTimeoutMs=1m'];

@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
 import { encodeBatch, StorageError } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
-import { NodeTables } from '../../tables/src/node-tables.ts';
-import { eventually } from '../../test/support/wait.ts';
-import { command, urlOf, withNode } from './node-fixture.ts';
-import { tablesAt } from './table-fixture.ts';
+import { NodeTables } from '../../../../tables/src/node-tables.ts';
+import { eventually } from '../../../../test/support/wait.ts';
+import { command, urlOf, withNode } from '../../support/node-fixture.ts';
+import { tablesAt } from '../../support/table-fixture.ts';
 
 const withTables = (run) => withNode({}, (node) => run(tablesAt(urlOf(node)), urlOf(node)));
 const hintOf = ({ location }) => `${location}/metadata/version-hint.text`;

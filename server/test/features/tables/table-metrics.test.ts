@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { addTableMetrics } from '../src/features/tables/metrics.ts';
-import { PrometheusMetrics } from '../src/metrics/prometheus.ts';
+import { addTableMetrics } from '../../../src/features/tables/metrics.ts';
+import { PrometheusMetrics } from '../../../src/metrics/prometheus.ts';
 
 test('1,000 tables export 2,505 series, in which a late table has its own and the others add up', async () => {
   const table = { store: 'lake', rows: 2, files: 1, lag: 0, behindMs: 500 };

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { duckDbQuery } from '../src/features/tables/table-query.ts';
+import { duckDbQuery } from '../../../src/features/tables/table-query.ts';
 
 test('a quote in a directory name stays inside the string', () => {
   expect(duckDbQuery("/home/o'hara/t", {})).toBe("SELECT * FROM iceberg_scan('/home/o''hara/t') LIMIT 10;");

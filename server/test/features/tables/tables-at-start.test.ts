@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { openWorld } from '../../tables/test/world.ts';
-import { holdTopicChanges } from '../src/features/tables/start-tables.ts';
+import { openWorld } from '../../../../tables/test/world.ts';
+import { holdTopicChanges } from '../../../src/features/tables/start-tables.ts';
 
 const OPENED = { opening: Promise.resolve(), signal: new AbortController().signal };
 

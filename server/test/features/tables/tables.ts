@@ -1,8 +1,8 @@
 import type { RunningNode } from '@robustmq/server';
 import type { TableSummary } from '@robustmq/tables';
 import { expect } from 'vitest';
-import { connectionTo, type TestStore } from '../engine-stores.ts';
-import { urlOf } from '../node-fixture.ts';
+import { connectionTo, type TestStore } from '../../support/engine-stores.ts';
+import { urlOf } from '../../support/node-fixture.ts';
 
 export const POLL = { timeout: 30_000 };
 

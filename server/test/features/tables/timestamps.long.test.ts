@@ -1,8 +1,8 @@
 import { globSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { batchOf, rowsOf } from '../../../tables/test/parquet/harness.ts';
-import { run } from '../engine-nodes.ts';
-import { withNode } from '../node-fixture.ts';
+import { batchOf, rowsOf } from '../../../../tables/test/parquet/harness.ts';
+import { run } from '../../support/engine-nodes.ts';
+import { withNode } from '../../support/node-fixture.ts';
 import { tableWith } from './tables.ts';
 
 const TIMESTAMPS = [-1, 0, 1_700_000_000];

@@ -9,7 +9,7 @@ import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { command, configIn, FREE_PORTS, inFolder, urlOf, withNode } from './node-fixture.ts';
+import { command, configIn, FREE_PORTS, inFolder, urlOf, withNode } from '../../support/node-fixture.ts';
 
 async function reload(node, folder, yaml) {
   const file = join(folder, 'robust.yaml');

@@ -2,8 +2,8 @@
 import { silentLogger } from '@robustmq/core';
 import { type RunningNode, startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { freePort } from '../../test/support/free-port.ts';
-import { errorOf, run, withNodes } from './engine-nodes.ts';
+import { freePort } from '../../../../test/support/free-port.ts';
+import { errorOf, run, withNodes } from '../../support/engine-nodes.ts';
 
 const DAY_MS = 86_400_000;
 const KEEP = 'topics=[{ match: "orders*", retention: { ms: 365d } }]';

@@ -1,5 +1,5 @@
 import { afterAll, expect, test } from 'vitest';
-import { DAY_MS, HOUR_MS, startPlantedNode, THREE_TIERS } from './planted-node.ts';
+import { DAY_MS, HOUR_MS, startPlantedNode, THREE_TIERS } from '../../support/planted-node.ts';
 
 const GB = 1e9;
 const node = await startPlantedNode();

@@ -1,6 +1,6 @@
 import { Kafka, logLevel } from 'kafkajs';
 import { expect, test } from 'vitest';
-import { command, portOf, withNode } from './node-fixture.ts';
+import { command, portOf, withNode } from '../../support/node-fixture.ts';
 
 test('topic describe shows the effective limit beside a max.message.bytes that the engine cannot honor', async () => {
   await withNode({}, async (node) => {

@@ -2,9 +2,9 @@
 import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { RemotingWire } from '../../test/support/remoting-wire.ts';
-import { channelOn } from './amqp/clients.ts';
-import { command, portOf, withNode } from './node-fixture.ts';
+import { RemotingWire } from '../../../../test/support/remoting-wire.ts';
+import { channelOn } from '../../protocols/amqp/clients.ts';
+import { command, portOf, withNode } from '../../support/node-fixture.ts';
 
 const REASON = /all topics together may have 2 shards: they have 2, and this would add \d+/;
 

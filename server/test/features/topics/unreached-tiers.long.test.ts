@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { checkWarnings } from '../src/node/config-issues.ts';
-import { command, configIn, inFolder, withNode } from './node-fixture.ts';
+import { checkWarnings } from '../../../src/node/config-issues.ts';
+import { command, configIn, inFolder, withNode } from '../../support/node-fixture.ts';
 
 const ENGINES = ['engines.warm.use=local-file', 'engines.cold.use=local-file'];
 const WARNING = 'records move to cold after 30d, but the retention deletes them after 7d';

@@ -4,13 +4,13 @@ import { MemoryShare, noopMetrics, silentLogger, systemRandom } from '@robustmq/
 import { MemoryMeta } from '@robustmq/core/testing';
 import amqplib from 'amqplib';
 import { connectAsync } from 'mqtt';
-import amqp from '../../../brokers/amqp/src/index.ts';
-import { SETTINGS } from '../../../brokers/amqp/test/v091/peer.ts';
-import { CoreClient } from '../../../brokers/kafka/test/support/core-client.ts';
-import { fetchOne, produceTo } from '../../../brokers/kafka/test/support/requests.ts';
-import { startOn } from '../../../brokers/mqtt/test/start-broker.ts';
-import { modelOn } from '../../../brokers/rocketmq/test/model/test-node.ts';
-import type { TwoStores } from '../../../core/test/storage/two-stores.ts';
+import amqp from '../../../../brokers/amqp/src/index.ts';
+import { SETTINGS } from '../../../../brokers/amqp/test/v091/peer.ts';
+import { CoreClient } from '../../../../brokers/kafka/test/support/core-client.ts';
+import { fetchOne, produceTo } from '../../../../brokers/kafka/test/support/requests.ts';
+import { startOn } from '../../../../brokers/mqtt/test/start-broker.ts';
+import { modelOn } from '../../../../brokers/rocketmq/test/model/test-node.ts';
+import type { TwoStores } from '../../../../core/test/storage/two-stores.ts';
 
 export const TOPICS = ['bad', 'good'];
 

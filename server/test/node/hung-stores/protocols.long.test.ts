@@ -1,6 +1,6 @@
 /** Each protocol against each kind of store that hangs. What only one protocol does is in its `failed-store` tests. */
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { TwoStores } from '../../../core/test/storage/two-stores.ts';
+import { TwoStores } from '../../../../core/test/storage/two-stores.ts';
 import { CLIENTS, TOPICS } from './clients.ts';
 
 const SECOND = 1000;

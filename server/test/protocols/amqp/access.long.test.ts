@@ -2,7 +2,7 @@
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { configIn, inFolder, urlOf, withNode } from '../node-fixture.ts';
+import { configIn, inFolder, urlOf, withNode } from '../../support/node-fixture.ts';
 import { channelOn, drainQueue, http, PASSWORD, send } from './clients.ts';
 
 const sets = ['brokers.amqp.port=0', 'brokers.amqp.virtualHosts=["shop"]'];

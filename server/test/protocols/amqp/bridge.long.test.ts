@@ -6,12 +6,12 @@ import { StorageError, silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import rhea from 'rhea';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Target } from '../../../brokers/common/src/state/target.ts';
-import { Peer } from '../../../brokers/mqtt/test/peer.ts';
-import { ClusterNodes } from '../../../test/support/cluster-nodes.ts';
-import { freePorts } from '../../../test/support/free-port.ts';
-import { ServerProcess } from '../../../test/support/server-process.ts';
-import { command, configIn, inFolder, portOf, urlOf, withNode } from '../node-fixture.ts';
+import { Target } from '../../../../brokers/common/src/state/target.ts';
+import { Peer } from '../../../../brokers/mqtt/test/peer.ts';
+import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
+import { freePorts } from '../../../../test/support/free-port.ts';
+import { ServerProcess } from '../../../../test/support/server-process.ts';
+import { command, configIn, inFolder, portOf, urlOf, withNode } from '../../support/node-fixture.ts';
 import { channelOn, drainQueue, http, PASSWORD, send } from './clients.ts';
 
 const BRIDGE = 'brokers.mqtt.amqpVirtualHost=/';

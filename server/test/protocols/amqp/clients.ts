@@ -1,6 +1,6 @@
 import amqp from 'amqplib';
 import { onTestFinished } from 'vitest';
-import { portOf, urlOf } from '../node-fixture.ts';
+import { portOf, urlOf } from '../../support/node-fixture.ts';
 
 export const PASSWORD = 'a-secret-word';
 export const POLL_OPTIONS = { timeout: 20_000 };

@@ -6,8 +6,8 @@ import { startNode } from '@robustmq/server';
 import amqp from 'amqplib';
 import rhea from 'rhea';
 import { expect, test } from 'vitest';
-import { command, configIn, inFolder, portOf, urlOf, withNode } from '../node-fixture.ts';
-import { ask } from '../two-users/site.ts';
+import { ask } from '../../features/access/two-users/site.ts';
+import { command, configIn, inFolder, portOf, urlOf, withNode } from '../../support/node-fixture.ts';
 import { PASSWORD } from './clients.ts';
 import { importUser } from './life-cycle-cases.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { withNode } from '../node-fixture.ts';
+import { withNode } from '../../support/node-fixture.ts';
 import { channelOn, POLL_OPTIONS, send } from './clients.ts';
 
 const sets = ['brokers.amqp.port=0'];

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { inFolder, withNode } from '../node-fixture.ts';
+import { inFolder, withNode } from '../../support/node-fixture.ts';
 import { http, PASSWORD } from './clients.ts';
 
 const sets = ['brokers.amqp.port=0', 'access.anonymous=refused', `access.adminPassword=${PASSWORD}`];

@@ -1,7 +1,7 @@
 /** MQTT clients under RabbitMQ's permissions, rotated users and repeated imports. RabbitMQ 4.2 runs these too. */
 import { expect, onTestFinished } from 'vitest';
-import { Peer } from '../../../brokers/mqtt/test/peer.ts';
-import { portOf, urlOf } from '../node-fixture.ts';
+import { Peer } from '../../../../brokers/mqtt/test/peer.ts';
+import { portOf, urlOf } from '../../support/node-fixture.ts';
 import { channelOn, drainQueue, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 
 const ALL = { configure: '.*', write: '.*', read: '.*' };

@@ -1,7 +1,7 @@
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { command, configIn, inFolder, urlOf, withNode } from '../node-fixture.ts';
+import { command, configIn, inFolder, urlOf, withNode } from '../../support/node-fixture.ts';
 import { channelOn, drainQueue, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 import { deviceOn, importUser, LIFE_CYCLE_CASES } from './life-cycle-cases.ts';
 

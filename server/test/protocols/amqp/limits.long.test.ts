@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
-import { LogWriter } from '../../../brokers/amqp/src/queue/log-writer.ts';
-import { withNode } from '../node-fixture.ts';
+import { LogWriter } from '../../../../brokers/amqp/src/queue/log-writer.ts';
+import { withNode } from '../../support/node-fixture.ts';
 import { channelOn, drainQueue, http, POLL_OPTIONS, send } from './clients.ts';
 
 const sets = ['brokers.amqp.port=0'];

@@ -8,8 +8,8 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import rhea from 'rhea';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { QueueHandle } from '../../../brokers/amqp/src/queue/handle.ts';
-import { configIn, portOf } from '../node-fixture.ts';
+import { QueueHandle } from '../../../../brokers/amqp/src/queue/handle.ts';
+import { configIn, portOf } from '../../support/node-fixture.ts';
 import { channelOn, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 
 const meta = new MemoryMeta();

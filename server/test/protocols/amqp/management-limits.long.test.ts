@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { MemoryMeta } from '@robustmq/core/testing';
 import rhea from 'rhea';
 import { expect, test } from 'vitest';
-import { TLS } from '../../../test/support/dial.ts';
-import { run, withNodes } from '../engine-nodes.ts';
-import { command, portOf, urlOf } from '../node-fixture.ts';
+import { TLS } from '../../../../test/support/dial.ts';
+import { run, withNodes } from '../../support/engine-nodes.ts';
+import { command, portOf, urlOf } from '../../support/node-fixture.ts';
 import { channelOn, http, PASSWORD, POLL_OPTIONS } from './clients.ts';
 
 const AMQP = 'brokers.amqp.port=0';

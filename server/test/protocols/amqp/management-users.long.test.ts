@@ -5,8 +5,8 @@ import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { nodeCodec } from '../../../core/src/membership/rows.ts';
-import { configIn, inFolder, urlOf, withNode } from '../node-fixture.ts';
+import { nodeCodec } from '../../../../core/src/membership/rows.ts';
+import { configIn, inFolder, urlOf, withNode } from '../../support/node-fixture.ts';
 import { channelOn, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 
 const sets = ['brokers.amqp.port=0', 'brokers.amqp.virtualHosts=["shop", "a/b"]'];

@@ -5,10 +5,10 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import amqp from 'amqplib';
 import { expect, test } from 'vitest';
-import { Peer } from '../../../brokers/mqtt/test/peer.ts';
-import { connectHttp } from '../../../test/access/http-client.ts';
-import { withNodes } from '../engine-nodes.ts';
-import { command, configIn, inFolder, portOf, withNode } from '../node-fixture.ts';
+import { Peer } from '../../../../brokers/mqtt/test/peer.ts';
+import { connectHttp } from '../../../../test/clients/access/http-client.ts';
+import { withNodes } from '../../support/engine-nodes.ts';
+import { command, configIn, inFolder, portOf, withNode } from '../../support/node-fixture.ts';
 
 const sets = ['brokers.amqp.port=0', 'access.anonymous=admin'];
 const password = 'a-secret-word';

@@ -1,6 +1,6 @@
 /**
  * What RabbitMQ's permissions and tags allow. permissions.long.test.ts runs these cases on a node, and
- * test/amqp-management on RabbitMQ.
+ * test/clients/amqp-management on RabbitMQ.
  */
 import amqp from 'amqplib';
 import rhea from 'rhea';

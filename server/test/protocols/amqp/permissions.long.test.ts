@@ -4,7 +4,7 @@ import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { command, configIn, inFolder, portOf, recordingLogger, urlOf, withNode } from '../node-fixture.ts';
+import { command, configIn, inFolder, portOf, recordingLogger, urlOf, withNode } from '../../support/node-fixture.ts';
 import { channelOn, drainQueue, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 import { wrongDecisions } from './permission-cases.ts';
 

@@ -1,6 +1,6 @@
 /**
  * Tests policies and the consistent hash exchange together with permissions, other protocols, snapshots and clusters.
- * test/amqp-clients/policies.test.ts compares their basic rules with RabbitMQ's.
+ * test/clients/amqp-clients/policies.test.ts compares their basic rules with RabbitMQ's.
  */
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -12,10 +12,10 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import rhea from 'rhea';
 import { expect, onTestFinished, test } from 'vitest';
-import { nodeCodec } from '../../../core/src/membership/rows.ts';
-import { ClusterNodes } from '../../../test/support/cluster-nodes.ts';
-import { configIn, inFolder, portOf, withNode } from '../node-fixture.ts';
-import { Site } from '../snapshot/site.ts';
+import { nodeCodec } from '../../../../core/src/membership/rows.ts';
+import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
+import { Site } from '../../features/snapshots/site.ts';
+import { configIn, inFolder, portOf, withNode } from '../../support/node-fixture.ts';
 import { channelOn, drainQueue, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 
 const sets = ['brokers.amqp.port=0'];

@@ -2,10 +2,10 @@
 import { subjectOf } from '@robustmq/broker-common';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
-import { claimAnnotations, retainedAnnotations } from '../../../core/src/archive/archived-annotations.ts';
-import { nodeCodec } from '../../../core/src/membership/rows.ts';
-import { run, withNodes } from '../engine-nodes.ts';
-import { inFolder, urlOf, withNode } from '../node-fixture.ts';
+import { claimAnnotations, retainedAnnotations } from '../../../../core/src/archive/archived-annotations.ts';
+import { nodeCodec } from '../../../../core/src/membership/rows.ts';
+import { run, withNodes } from '../../support/engine-nodes.ts';
+import { inFolder, urlOf, withNode } from '../../support/node-fixture.ts';
 import { channelOn, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 
 const AMQP = 'brokers.amqp.port=0';

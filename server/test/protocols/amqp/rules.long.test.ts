@@ -10,10 +10,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { encodeBatch } from '@robustmq/core';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { ClusterNodes } from '../../../test/support/cluster-nodes.ts';
-import { KafkaWire } from '../../../test/support/kafka-wire.ts';
-import { CODES, RemotingWire } from '../../../test/support/remoting-wire.ts';
-import { command, portOf, urlOf, withNode } from '../node-fixture.ts';
+import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
+import { KafkaWire } from '../../../../test/support/kafka-wire.ts';
+import { CODES, RemotingWire } from '../../../../test/support/remoting-wire.ts';
+import { command, portOf, urlOf, withNode } from '../../support/node-fixture.ts';
 import { channelOn, drainQueue, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 
 const sets = ['brokers.amqp.port=0'];

@@ -6,7 +6,7 @@ import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { command, configIn } from '../node-fixture.ts';
+import { command, configIn } from '../../support/node-fixture.ts';
 import { channelOn, drainQueue, POLL_OPTIONS, send } from './clients.ts';
 
 /** Three nodes that share a Meta. Each step of a test uses a different node than the previous step, without waiting. */

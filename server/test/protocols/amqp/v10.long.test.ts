@@ -5,13 +5,13 @@ import { fileURLToPath } from 'node:url';
 import amqp from 'amqplib';
 import rhea from 'rhea';
 import { expect, test } from 'vitest';
-import { ServerProcess } from '../../../test/support/server-process.ts';
-import { inFolder, portOf, urlOf, withNode } from '../node-fixture.ts';
+import { ServerProcess } from '../../../../test/support/server-process.ts';
+import { inFolder, portOf, urlOf, withNode } from '../../support/node-fixture.ts';
 
 const { data_section: data } = rhea.message;
 const OUTCOMES = ['accepted', 'released', 'rejected'];
 const SECRET = 'a-secret-word';
-const path = (name) => fileURLToPath(new URL(`../../../test/certificates/${name}.pem`, import.meta.url));
+const path = (name) => fileURLToPath(new URL(`../../../../test/support/certificates/${name}.pem`, import.meta.url));
 
 /** Resolves with the connection, or rejects with the AMQP error condition. */
 function connect(port, options = {}) {

@@ -1,7 +1,7 @@
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { configIn, inFolder, withNode } from '../node-fixture.ts';
+import { configIn, inFolder, withNode } from '../../support/node-fixture.ts';
 import { channelOn, http } from './clients.ts';
 
 const sets = ['brokers.amqp.port=0'];

@@ -1,7 +1,7 @@
 /** Tests messages that wait outside a queue's ready list: delayed ones, and held ones. */
 import { expect, onTestFinished, test } from 'vitest';
-import { Peer } from '../../../brokers/mqtt/test/peer.ts';
-import { command, portOf, urlOf, withNode } from '../node-fixture.ts';
+import { Peer } from '../../../../brokers/mqtt/test/peer.ts';
+import { command, portOf, urlOf, withNode } from '../../support/node-fixture.ts';
 import { channelOn, drainQueue, http, send } from './clients.ts';
 
 const sets = ['brokers.amqp.port=0', 'brokers.mqtt.amqpVirtualHost=/'];

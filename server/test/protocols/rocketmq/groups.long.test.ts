@@ -9,12 +9,12 @@ import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { Request, Status } from '../../../brokers/rocketmq/src/remoting/codes.ts';
-import { rawClient } from '../../../brokers/rocketmq/test/grpc/apache.ts';
-import { messagesIn, properties, Wire } from '../../../brokers/rocketmq/test/remoting/wire.ts';
-import { AuditLog } from '../../src/features/access/audit-log.ts';
-import { backlogsAt } from '../backlogs.ts';
-import { configIn, portOf, urlOf } from '../node-fixture.ts';
+import { Request, Status } from '../../../../brokers/rocketmq/src/remoting/codes.ts';
+import { rawClient } from '../../../../brokers/rocketmq/test/grpc/apache.ts';
+import { messagesIn, properties, Wire } from '../../../../brokers/rocketmq/test/remoting/wire.ts';
+import { AuditLog } from '../../../src/features/access/audit-log.ts';
+import { backlogsAt } from '../../support/backlogs.ts';
+import { configIn, portOf, urlOf } from '../../support/node-fixture.ts';
 
 const POLL = { timeout: 30_000, interval: 10 };
 const folder = await mkdtemp(join(tmpdir(), 'robust-rocketmq-groups-'));

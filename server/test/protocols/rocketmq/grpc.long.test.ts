@@ -9,8 +9,8 @@ import { gzipSync } from 'node:zlib';
 import { credentials } from '@grpc/grpc-js';
 import { Producer, SimpleConsumer } from 'rocketmq-client-nodejs';
 import { expect, test } from 'vitest';
-import { rawClient } from '../../../brokers/rocketmq/test/grpc/apache.ts';
-import { portOf, withNode } from '../node-fixture.ts';
+import { rawClient } from '../../../../brokers/rocketmq/test/grpc/apache.ts';
+import { portOf, withNode } from '../../support/node-fixture.ts';
 
 const ROCKETMQ_SETTINGS = {
   port: 0,
@@ -122,7 +122,7 @@ test("a push consumer gets its settings and one assignment, and can dead-letter 
   }));
 
 test('over TLS, a client is accepted only with a valid password or certificate', () => {
-  const path = (name) => fileURLToPath(new URL(`../../../test/certificates/${name}.pem`, import.meta.url));
+  const path = (name) => fileURLToPath(new URL(`../../../../test/support/certificates/${name}.pem`, import.meta.url));
   const tls = { certificate: path('server'), key: path('server-key') };
   const listeners = [
     { port: 0, tls },

@@ -1,4 +1,4 @@
-/** Sends raw remoting requests to a two-node cluster. Tests with real clients are in test/rocketmq-clients. */
+/** Sends raw remoting requests to a two-node cluster. Tests with real clients are in test/clients/rocketmq-clients. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,9 +8,9 @@ import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { Request, Status } from '../../../brokers/rocketmq/src/remoting/codes.ts';
-import { batch, messagesIn, properties, Wire } from '../../../brokers/rocketmq/test/remoting/wire.ts';
-import { configIn, portOf, urlOf } from '../node-fixture.ts';
+import { Request, Status } from '../../../../brokers/rocketmq/src/remoting/codes.ts';
+import { batch, messagesIn, properties, Wire } from '../../../../brokers/rocketmq/test/remoting/wire.ts';
+import { configIn, portOf, urlOf } from '../../support/node-fixture.ts';
 
 const POLL_OPTIONS = { timeout: 30_000, interval: 10 };
 const folder = await mkdtemp(join(tmpdir(), 'robust-remoting-'));

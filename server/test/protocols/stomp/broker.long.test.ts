@@ -11,13 +11,13 @@ import { type RunningNode, startNode } from '@robustmq/server';
 import { Client } from '@stomp/stompjs';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { command, configIn, portOf, withNode } from '../node-fixture.ts';
+import { command, configIn, portOf, withNode } from '../../support/node-fixture.ts';
 import { EXAMPLE, ROOT, StompClient } from './stomp-client.ts';
 
 const USE = `brokers.stomp.use=${EXAMPLE}`;
 const CONNECT = 'CONNECT\naccept-version:1.2\n\n\0';
 const passcode = 'a long password';
-const pem = (name: string): string => join(ROOT, `test/certificates/${name}.pem`);
+const pem = (name: string): string => join(ROOT, `test/support/certificates/${name}.pem`);
 let folder: string;
 let node: RunningNode;
 

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { serveProtocol } from '@robustmq/broker-common';
 import { expect, onTestFinished, test } from 'vitest';
-import { command, portOf, withNode } from '../node-fixture.ts';
+import { command, portOf, withNode } from '../../support/node-fixture.ts';
 import { EXAMPLE } from './stomp-client.ts';
 
 test('a session is told once that its connection has closed, whatever the cause, and gets no later frame', async () => {

@@ -6,8 +6,8 @@ import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { SMALL_CONFIG } from '../../../engines/journal/test/ensemble.ts';
-import { configIn, portOf } from '../node-fixture.ts';
+import { SMALL_CONFIG } from '../../../../engines/journal/test/ensemble.ts';
+import { configIn, portOf } from '../../support/node-fixture.ts';
 import { EXAMPLE, StompClient } from './stomp-client.ts';
 
 test('an early subscriber gets each message once, although the shard changes its owner before an answer', async () => {

@@ -2,14 +2,14 @@ import { MemoryShare, RobustError } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
-import { FrameReader } from '../../../brokers/common/src/protocol/frame-reader.ts';
+import { FrameReader } from '../../../../brokers/common/src/protocol/frame-reader.ts';
 import {
   decodeFrame,
   encodeFrame,
   type Frame,
   frameLength,
   StompError,
-} from '../../../examples/robust-broker-stomp/src/frame.ts';
+} from '../../../../examples/robust-broker-stomp/src/frame.ts';
 
 const RUNS = { seed: 61_613, numRuns: 300 };
 const text = fc.string({ unit: fc.constantFrom(...'ac:\\\r\n é😀'), minLength: 1 });

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { Client, type IMessage, type StompHeaders } from '@stomp/stompjs';
 import { onTestFinished } from 'vitest';
 
-export const ROOT = join(import.meta.dirname, '../../..');
+export const ROOT = join(import.meta.dirname, '../../../..');
 export const EXAMPLE = join(ROOT, 'examples/robust-broker-stomp');
 
 /** stomp.js over TCP or TLS. Calls wait for their receipt, and reject with the message of an ERROR frame. */

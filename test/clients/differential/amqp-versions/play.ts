@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import amqp from 'amqplib';
 import rhea from 'rhea';
-import { until } from '../../support/wait.ts';
+import { until } from '../../../support/wait.ts';
 import type { Broker, Interrupt, Transcript } from '../protocol.ts';
 import { FIELDS_10, FIELDS_091, merge } from './fields.ts';
 import { QUEUES, type QueueName, type Send, type Step, type Take } from './generate.ts';

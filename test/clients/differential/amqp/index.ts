@@ -1,5 +1,5 @@
 /** AMQP 0-9-1 scenarios, compared with RabbitMQ. */
-import { startRabbitMq } from '../../support/servers/rabbitmq.ts';
+import { startRabbitMq } from '../../../support/servers/rabbitmq.ts';
 import type { Protocol } from '../protocol.ts';
 import { generate } from './generate.ts';
 import { AFTER_FAULT, play } from './play.ts';

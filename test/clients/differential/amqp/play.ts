@@ -1,6 +1,6 @@
 /** Plays one step at a time, and after each waits until the broker has reached the state that the model predicts. */
 import type { Message, Replies } from 'amqplib';
-import { eventually } from '../../support/wait.ts';
+import { eventually } from '../../../support/wait.ts';
 import type { Broker, Interrupt, Transcript } from '../protocol.ts';
 import { Client, Inbox } from './client.ts';
 import { isLimited, queuesOf } from './flow.ts';

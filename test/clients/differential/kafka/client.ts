@@ -1,9 +1,9 @@
 /** A wire-level client that follows leaders and coordinators, and retries what real clients retry. */
-import { ERRORS } from '../../../brokers/kafka/src/error-codes.ts';
-import type { Decoded, Encodable, MessageTable } from '../../../brokers/kafka/src/schema/table.ts';
-import { decodeResponse } from '../../../brokers/kafka/test/support/core-client.ts';
-import { RawClient } from '../../../brokers/kafka/test/support/raw-client.ts';
-import { eventually } from '../../support/wait.ts';
+import { ERRORS } from '../../../../brokers/kafka/src/error-codes.ts';
+import type { Decoded, Encodable, MessageTable } from '../../../../brokers/kafka/src/schema/table.ts';
+import { decodeResponse } from '../../../../brokers/kafka/test/support/core-client.ts';
+import { RawClient } from '../../../../brokers/kafka/test/support/raw-client.ts';
+import { eventually } from '../../../support/wait.ts';
 import type { Broker } from '../protocol.ts';
 import { type Api, FindCoordinator, Metadata } from './apis.ts';
 import type { Partition } from './generator.ts';

@@ -3,7 +3,7 @@
  * until the group is stable. Epochs and the choice of partitions depend on the broker, so the transcript has neither.
  */
 import { randomUUID } from 'node:crypto';
-import { eventually } from '../../support/wait.ts';
+import { eventually } from '../../../support/wait.ts';
 import {
   ConsumerGroupDescribe,
   ConsumerGroupHeartbeat,

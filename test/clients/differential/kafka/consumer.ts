@@ -1,7 +1,7 @@
 /** A consumer that assigns itself partitions: it reads to the end, checks for truncation, and waits in long polls. */
 import { readHeader } from '@robustmq/core';
-import { decodeRecords } from '../../../core/src/batch/records.ts';
-import { eventually } from '../../support/wait.ts';
+import { decodeRecords } from '../../../../core/src/batch/records.ts';
+import { eventually } from '../../../support/wait.ts';
 import { Fetch, Metadata, OffsetForLeaderEpoch } from './apis.ts';
 import { Client, errorIn, metadataOf, NO_ID, TIMEOUT_MS } from './client.ts';
 import type { Partition, StepOf } from './generator.ts';

@@ -1,5 +1,5 @@
 /** Scenarios of topics, producers, transactions and consumer groups, compared with Apache Kafka. */
-import { startApacheKafka } from '../../support/servers/apache-kafka.ts';
+import { startApacheKafka } from '../../../support/servers/apache-kafka.ts';
 import type { Protocol } from '../protocol.ts';
 import { generate, type Step } from './generator.ts';
 import { play } from './player.ts';

@@ -2,8 +2,8 @@
  * The members of one consumer group. A join runs its rebalance to the end. After a leave the group stays in
  * PreparingRebalance until a member notices. Kafka picks a new leader at random, so the transcript names none.
  */
-import { Fields } from '../../support/kafka-fields.ts';
-import { eventually } from '../../support/wait.ts';
+import { Fields } from '../../../support/kafka-fields.ts';
+import { eventually } from '../../../support/wait.ts';
 import { DescribeGroups, Heartbeat, JoinGroup, LeaveGroup, SyncGroup } from './apis.ts';
 import { type Client, errorIn, TIMEOUT_MS } from './client.ts';
 import type { StepOf } from './generator.ts';

@@ -1,6 +1,6 @@
 /** Plain, idempotent and transactional producers. A producer initializes itself when it is first used. */
-import { encodeBatch } from '../../../core/src/batch/records.ts';
-import { eventually } from '../../support/wait.ts';
+import { encodeBatch } from '../../../../core/src/batch/records.ts';
+import { eventually } from '../../../support/wait.ts';
 import {
   AddOffsetsToTxn,
   AddPartitionsToTxn,

@@ -1,5 +1,5 @@
 /** Creating, changing, describing and deleting topics. Each change returns once it has taken effect on every node. */
-import { eventually } from '../../support/wait.ts';
+import { eventually } from '../../../support/wait.ts';
 import {
   CreatePartitions,
   CreateTopics,

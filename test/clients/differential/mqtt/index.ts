@@ -1,5 +1,5 @@
 /** Scenarios of MQTT 3.1.1 and 5, compared with mosquitto. */
-import { startMosquitto } from '../../support/servers/mosquitto.ts';
+import { startMosquitto } from '../../../support/servers/mosquitto.ts';
 import type { Protocol } from '../protocol.ts';
 import { generate } from './generator.ts';
 import { REDELIVERED } from './observations.ts';

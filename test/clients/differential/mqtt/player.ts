@@ -5,7 +5,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { IPublishPacket } from 'mqtt-packet';
-import { until } from '../../support/wait.ts';
+import { until } from '../../../support/wait.ts';
 import type { Broker, Interrupt, Transcript } from '../protocol.ts';
 import { Client, markerName, type ScenarioContext } from './client.ts';
 import { Events, type Link } from './link.ts';

@@ -1,4 +1,4 @@
-import { eventually } from '../../support/wait.ts';
+import { eventually } from '../../../support/wait.ts';
 import type { Consume } from './generate.ts';
 import type { GrpcClient } from './grpc.ts';
 import { pulled, received } from './observe.ts';

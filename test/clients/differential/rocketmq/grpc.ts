@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { promisify } from 'node:util';
 import { credentials, Metadata } from '@grpc/grpc-js';
-import { MessagingService } from '../../support/rocketmq-protos.ts';
+import { MessagingService } from '../../../support/rocketmq-protos.ts';
 import { FILTERS, type Send } from './generate.ts';
 
 /** The calls of a version 5 client, on one topic and in one group. */

@@ -1,5 +1,5 @@
 /** Remoting and gRPC clients in the same groups, compared with Apache RocketMQ. */
-import { startApacheRocketMq } from '../../support/servers/apache-rocketmq.ts';
+import { startApacheRocketMq } from '../../../support/servers/apache-rocketmq.ts';
 import type { Protocol } from '../protocol.ts';
 import { generate, type Step } from './generate.ts';
 import { play } from './play.ts';

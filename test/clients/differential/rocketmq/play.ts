@@ -1,5 +1,5 @@
-import { CODES, RemotingWire } from '../../support/remoting-wire.ts';
-import { eventually } from '../../support/wait.ts';
+import { CODES, RemotingWire } from '../../../support/remoting-wire.ts';
+import { eventually } from '../../../support/wait.ts';
 import type { Broker, Interrupt, Transcript } from '../protocol.ts';
 import { FILTERS, GROUPS, POLICIES, type Send, type Step, type Via } from './generate.ts';
 import { GroupPlayer, type Scene } from './group.ts';

@@ -1,7 +1,7 @@
-import { Request, Status } from '../../../brokers/rocketmq/src/remoting/codes.ts';
-import { messagesIn, properties } from '../../../brokers/rocketmq/test/remoting/wire.ts';
-import { type Command, RemotingWire } from '../../support/remoting-wire.ts';
-import { eventually } from '../../support/wait.ts';
+import { Request, Status } from '../../../../brokers/rocketmq/src/remoting/codes.ts';
+import { messagesIn, properties } from '../../../../brokers/rocketmq/test/remoting/wire.ts';
+import { type Command, RemotingWire } from '../../../support/remoting-wire.ts';
+import { eventually } from '../../../support/wait.ts';
 import { FILTERS } from './generate.ts';
 
 export type Pulled = ReturnType<typeof messagesIn>[number];

@@ -1,4 +1,4 @@
-import type { Request } from '../../../brokers/rocketmq/src/remoting/codes.ts';
+import type { Request } from '../../../../brokers/rocketmq/src/remoting/codes.ts';
 
 const MISSING = { topic: 'missing' };
 const RESET = { timestamp: 1, isForce: true };

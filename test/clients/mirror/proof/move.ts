@@ -1,7 +1,7 @@
 import { expect, onTestFailed } from 'vitest';
-import { startSite } from '../../../server/test/mirror/site.ts';
-import { command, portOf } from '../../../server/test/node-fixture.ts';
-import { until } from '../../support/wait.ts';
+import { startSite } from '../../../../server/test/features/mirror/site.ts';
+import { command, portOf } from '../../../../server/test/support/node-fixture.ts';
+import { until } from '../../../support/wait.ts';
 import { recordsOf } from '../readers.ts';
 import { Writer } from '../writer.ts';
 import { differencesOf } from './differences.ts';

@@ -1,5 +1,5 @@
 import { SeededRandom } from '@robustmq/core/testing';
-import { until } from '../../support/wait.ts';
+import { until } from '../../../support/wait.ts';
 import { recordsOf } from '../readers.ts';
 import { keys, type Transaction, type Writer } from '../writer.ts';
 import { withAdmin } from './differences.ts';

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ServerProcess } from '../../support/server-process.ts';
+import { ServerProcess } from '../../../support/server-process.ts';
 import { INSTALLED, pem, QUIC_LISTENER, useQuicLibrary } from '../quic-client.ts';
 
 useQuicLibrary();

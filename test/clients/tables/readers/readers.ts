@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll } from 'vitest';
-import { eventually } from '../../support/wait.ts';
+import { eventually } from '../../../support/wait.ts';
 import { PythonClients, READERS_DIR, type TableAddress } from '../python-clients.ts';
 import { comparable, type Filter, type Row, sqlOf } from '../rows.ts';
 import { Site, type SiteOptions } from '../site.ts';

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { eventually } from '../../support/wait.ts';
+import { eventually } from '../../../support/wait.ts';
 import { Readers, WAYS } from './readers.ts';
 
 const readers = new Readers();

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { BIN } from '../../support/server-process.ts';
-import { until } from '../../support/wait.ts';
-import { requireRelease } from '../../upgrade/release.ts';
+import { requireRelease } from '../../../release/upgrade/release.ts';
+import { BIN } from '../../../support/server-process.ts';
+import { until } from '../../../support/wait.ts';
 import { registerShape } from './formats.ts';
 import { Readers, WAYS } from './readers.ts';
 

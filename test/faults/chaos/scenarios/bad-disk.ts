@@ -1,8 +1,8 @@
 import { rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { encodeBatch } from '@robustmq/core';
-import { KafkaWire } from '../../support/kafka-wire.ts';
-import { until } from '../../support/wait.ts';
+import { KafkaWire } from '../../../support/kafka-wire.ts';
+import { until } from '../../../support/wait.ts';
 import { copyDirectory } from '../copy-directory.ts';
 import {
   expectOthersKeepServing,

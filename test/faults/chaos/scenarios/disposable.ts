@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { SeededRandom } from '@robustmq/core/testing';
+import { until } from '../../../support/wait.ts';
 import { AmqpLoad } from '../../crash/amqp.ts';
 import { ROCKET_SETTINGS, ROCKET_TOPIC, RocketLoad } from '../../crash/rocketmq.ts';
-import { until } from '../../support/wait.ts';
 import { pick, type ScenarioContext, type Scenarios, sleepUpTo } from '../scenario.ts';
 
 const DAY_MS = 86_400_000;

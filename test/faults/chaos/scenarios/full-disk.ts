@@ -1,5 +1,5 @@
-import { SERVICE_RETURNS_MS } from '../../support/service-returns.ts';
-import { until } from '../../support/wait.ts';
+import { SERVICE_RETURNS_MS } from '../../../support/service-returns.ts';
+import { until } from '../../../support/wait.ts';
 import { DiskFiller } from '../disk-filler.ts';
 import { expectOthersKeepServing, RECOVERY_LIMIT_MS, type ScenarioContext, type Scenarios } from '../scenario.ts';
 

@@ -1,6 +1,6 @@
-import { Clients } from '../../support/clients.ts';
-import { KafkaWire } from '../../support/kafka-wire.ts';
-import { inTime, until } from '../../support/wait.ts';
+import { Clients } from '../../../support/clients.ts';
+import { KafkaWire } from '../../../support/kafka-wire.ts';
+import { inTime, until } from '../../../support/wait.ts';
 import {
   expectOthersKeepServing,
   RECOVERY_LIMIT_MS,

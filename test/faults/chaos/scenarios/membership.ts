@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
-import { until } from '../../support/wait.ts';
+import { until } from '../../../support/wait.ts';
 import { expectOthersServe, pick, type ScenarioContext, type Scenarios } from '../scenario.ts';
 import { waitForAllCopies } from './wipe.ts';
 

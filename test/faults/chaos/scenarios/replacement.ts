@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { SERVICE_RETURNS_MS } from '../../support/service-returns.ts';
-import { until } from '../../support/wait.ts';
+import { SERVICE_RETURNS_MS } from '../../../support/service-returns.ts';
+import { until } from '../../../support/wait.ts';
 import { expectOthersServe, pick, type ScenarioContext, type Scenarios } from '../scenario.ts';
 import { retire } from './membership.ts';
 import { waitForAllCopies } from './wipe.ts';

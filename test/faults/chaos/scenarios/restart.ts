@@ -1,4 +1,4 @@
-import { until } from '../../support/wait.ts';
+import { until } from '../../../support/wait.ts';
 import { type ScenarioContext, type Scenarios, sleepUpTo } from '../scenario.ts';
 
 const MAX_STOP_MS = 30_000;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../../support/wait.ts';
+import { until } from '../../../support/wait.ts';
 import { copyDirectory } from '../copy-directory.ts';
 import { expectOthersServe, type ScenarioContext, type Scenarios } from '../scenario.ts';
 import { JOURNAL, waitForAllCopies } from './wipe.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { withThreadKiller } from '../../support/end-thread.ts';
-import { until } from '../../support/wait.ts';
+import { withThreadKiller } from '../../../support/end-thread.ts';
+import { until } from '../../../support/wait.ts';
 import { expectOthersKeepServing, RECOVERY_LIMIT_MS, type ScenarioContext, type Scenarios } from '../scenario.ts';
 
 const WRITES = 'pwrite64,pwritev,fsync,fdatasync';

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../../support/wait.ts';
+import { until } from '../../../support/wait.ts';
 import { expectOthersServe, pick, type ScenarioContext, type Scenarios } from '../scenario.ts';
 import { cutsBetween } from './partition.ts';
 

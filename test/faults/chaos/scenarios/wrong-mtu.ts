@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Clients } from '../../support/clients.ts';
-import { inTime, until } from '../../support/wait.ts';
+import { Clients } from '../../../support/clients.ts';
+import { inTime, until } from '../../../support/wait.ts';
 import type { Cut } from '../network.ts';
 import {
   expectOthersKeepServing,

@@ -1,5 +1,5 @@
-import type { FaultRunner } from '../../support/fault-runner.ts';
-import { until } from '../../support/wait.ts';
+import type { FaultRunner } from '../../../support/fault-runner.ts';
+import { until } from '../../../support/wait.ts';
 import { DELAYED_TOPIC, DelayedLoad } from '../delayed.ts';
 import { type ClusterLoad, INTERNAL_SHARDS } from './load.ts';
 

@@ -1,4 +1,4 @@
-import type { FaultSteps } from '../../support/fault-runner.ts';
+import type { FaultSteps } from '../../../support/fault-runner.ts';
 
 /** A running load on three nodes. */
 export interface ClusterLoad extends Omit<FaultSteps, 'faults'> {

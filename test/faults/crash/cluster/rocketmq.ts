@@ -1,5 +1,5 @@
-import type { FaultRunner } from '../../support/fault-runner.ts';
-import { until } from '../../support/wait.ts';
+import type { FaultRunner } from '../../../support/fault-runner.ts';
+import { until } from '../../../support/wait.ts';
 import { RocketLoad } from '../rocketmq.ts';
 import type { ClusterLoad } from './load.ts';
 

@@ -2,7 +2,7 @@
  * `npm test -- crash-cluster [--only LOAD] [--rounds N] [--seed S]` runs four loads together on three real servers. In
  * each round every node is killed with -9 once and paused once, each time until all loads make progress without it.
  */
-import { FaultRunner, faultFlags } from '../../support/fault-runner.ts';
+import { FaultRunner, faultFlags } from '../../../support/fault-runner.ts';
 import { DELAYED_SETTING } from '../delayed.ts';
 import { ROCKET_SETTINGS } from '../rocketmq.ts';
 import { MAPPING } from '../transactions/other-readers.ts';

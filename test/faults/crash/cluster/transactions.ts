@@ -1,6 +1,6 @@
 import { shardOf } from '@robustmq/broker-common';
-import type { FaultRunner } from '../../support/fault-runner.ts';
-import { inTime, until } from '../../support/wait.ts';
+import type { FaultRunner } from '../../../support/fault-runner.ts';
+import { inTime, until } from '../../../support/wait.ts';
 import { ExactlyOnce } from '../transactions/exactly-once.ts';
 import { OtherReaders } from '../transactions/other-readers.ts';
 import { outputsOn } from '../transactions/processor.ts';

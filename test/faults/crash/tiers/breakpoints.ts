@@ -1,5 +1,5 @@
-import type { S3Moment } from '../../support/servers/s3-proxy.ts';
-import type { S3Kind, S3Request } from '../../support/servers/s3-request.ts';
+import type { S3Moment } from '../../../support/servers/s3-proxy.ts';
+import type { S3Kind, S3Request } from '../../../support/servers/s3-request.ts';
 import { isManifest, objectOf, type Segment, segmentsIn } from './bucket.ts';
 
 /** What a request does to a segment. `list` and `unlist` are writes of a manifest that adds or drops it. */

@@ -1,5 +1,5 @@
-import type { Message } from '../../../brokers/kafka/test/support/core-client.ts';
-import { errorNameOf } from '../../../brokers/kafka/test/transactions/producer.ts';
+import type { Message } from '../../../../brokers/kafka/test/support/core-client.ts';
+import { errorNameOf } from '../../../../brokers/kafka/test/transactions/producer.ts';
 
 /** How clients reach the nodes, which may be real or simulated. */
 export interface Network {

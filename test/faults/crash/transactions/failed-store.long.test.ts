@@ -2,10 +2,10 @@ import { inTime } from '@robustmq/broker-common';
 import { sleep } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Coordinators } from '../../../brokers/kafka/src/coordinator/coordinators.ts';
-import { CoreClient } from '../../../brokers/kafka/test/support/core-client.ts';
-import { TwoStores } from '../../../core/test/storage/two-stores.ts';
-import { seed } from '../../support/seeds.ts';
+import type { Coordinators } from '../../../../brokers/kafka/src/coordinator/coordinators.ts';
+import { CoreClient } from '../../../../brokers/kafka/test/support/core-client.ts';
+import { TwoStores } from '../../../../core/test/storage/two-stores.ts';
+import { seed } from '../../../support/seeds.ts';
 import { APIS, Client, type Network } from './client.ts';
 import { ExactlyOnce } from './exactly-once.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import mqtt, { type MqttClient } from 'mqtt';
-import { trusted } from '../../support/dial.ts';
-import type { Ports } from '../../support/server-process.ts';
+import { trusted } from '../../../support/dial.ts';
+import type { Ports } from '../../../support/server-process.ts';
 import { settled } from '../settled.ts';
 import { type ExactlyOnce, PLAIN } from './exactly-once.ts';
 import { MQTT_PREFIX, TOPICS } from './processor.ts';

@@ -1,6 +1,6 @@
 import { decodeRecords, forEachBatch, isControl, nextOffset } from '@robustmq/core';
-import { fetchOne, produceTo } from '../../../brokers/kafka/test/support/requests.ts';
-import { endingOf } from '../../../core/src/batch/transactions/control-batch.ts';
+import { fetchOne, produceTo } from '../../../../brokers/kafka/test/support/requests.ts';
+import { endingOf } from '../../../../core/src/batch/transactions/control-batch.ts';
 import { Client, type Network } from './client.ts';
 
 interface Fetched {

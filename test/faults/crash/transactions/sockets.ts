@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { decodeResponse } from '../../../brokers/kafka/test/support/core-client.ts';
-import { RawClient } from '../../../brokers/kafka/test/support/raw-client.ts';
-import { dial } from '../../support/dial.ts';
+import { decodeResponse } from '../../../../brokers/kafka/test/support/core-client.ts';
+import { RawClient } from '../../../../brokers/kafka/test/support/raw-client.ts';
+import { dial } from '../../../support/dial.ts';
 import type { Network } from './client.ts';
 
 /** After this time a client tries the next node. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { bridgesSetting } from '../../support/bridge-site.ts';
-import { scriptedBroker } from '../../support/scripted-mqtt-broker.ts';
-import { until } from '../../support/wait.ts';
+import { bridgesSetting } from '../../../support/bridge-site.ts';
+import { scriptedBroker } from '../../../support/scripted-mqtt-broker.ts';
+import { until } from '../../../support/wait.ts';
 import { type Feature, LOADED_TOPIC, type Stage } from './feature.ts';
 
 type Hub = Awaited<ReturnType<typeof scriptedBroker>>;

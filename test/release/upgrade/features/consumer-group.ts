@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { TRACED_CONFLUENT } from '../../kafka-clients/clients.ts';
-import type { Program } from '../../kafka-clients/program.ts';
-import { numbered } from '../../support/bridge-site.ts';
-import type { ClusterNodes } from '../../support/cluster-nodes.ts';
-import { inTime, until } from '../../support/wait.ts';
+import { TRACED_CONFLUENT } from '../../../clients/kafka-clients/clients.ts';
+import type { Program } from '../../../clients/kafka-clients/program.ts';
+import { numbered } from '../../../support/bridge-site.ts';
+import type { ClusterNodes } from '../../../support/cluster-nodes.ts';
+import { inTime, until } from '../../../support/wait.ts';
 import { Deliveries, type TraceEvent } from './deliveries.ts';
 import { type Feature, SHARDS, type Stage } from './feature.ts';
 

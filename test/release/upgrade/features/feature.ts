@@ -1,7 +1,7 @@
 import { checkBatch, decodeRecords, forEachBatch } from '@robustmq/core';
-import type { ClusterNodes } from '../../support/cluster-nodes.ts';
-import { KafkaWire } from '../../support/kafka-wire.ts';
-import { until } from '../../support/wait.ts';
+import type { ClusterNodes } from '../../../support/cluster-nodes.ts';
+import { KafkaWire } from '../../../support/kafka-wire.ts';
+import { until } from '../../../support/wait.ts';
 
 /** The topic that `Workload` adds first. It has the tiers, the table and the bridge. */
 export const LOADED_TOPIC = 'journal-1';

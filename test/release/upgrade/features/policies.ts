@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { type ConfirmChannel, connect } from 'amqplib';
-import { numbered } from '../../support/bridge-site.ts';
-import type { ClusterNodes } from '../../support/cluster-nodes.ts';
-import { until } from '../../support/wait.ts';
+import { numbered } from '../../../support/bridge-site.ts';
+import type { ClusterNodes } from '../../../support/cluster-nodes.ts';
+import { until } from '../../../support/wait.ts';
 import type { Feature, Stage } from './feature.ts';
 
 /** The operator policy's limit, which is below the policy's. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import type { ClusterNodes } from '../../support/cluster-nodes.ts';
-import { until } from '../../support/wait.ts';
+import type { ClusterNodes } from '../../../support/cluster-nodes.ts';
+import { until } from '../../../support/wait.ts';
 import { type Feature, LOADED_TOPIC, type Stage } from './feature.ts';
 
 interface Row {
@@ -45,7 +45,7 @@ export class Table implements Feature {
   /** @returns the number of rows, including those of records that were written during the stage */
   async #compare({ log }: Stage): Promise<number> {
     // imported late, because the module reads FIRST_PORT, which `Tiers` sets
-    const { readTable } = await import('../../released/a633bc55/iceberg.mjs');
+    const { readTable } = await import('../../../released/a633bc55/iceberg.mjs');
     let table: { id: string; rows: readonly Row[] } = { id: '', rows: [] };
     const rowsOf = (index: number): Row[] => table.rows.filter(({ shard }) => shard === index);
     await until('the table to reach the end of the log', async () => {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { encodeBatch } from '@robustmq/core';
-import type { LayoutJson } from '../../../server/src/features/topics/layout-routes.ts';
-import { numbered } from '../../support/bridge-site.ts';
-import type { ClusterNodes } from '../../support/cluster-nodes.ts';
-import { freePort } from '../../support/free-port.ts';
-import { KafkaWire } from '../../support/kafka-wire.ts';
-import { until } from '../../support/wait.ts';
+import type { LayoutJson } from '../../../../server/src/features/topics/layout-routes.ts';
+import { numbered } from '../../../support/bridge-site.ts';
+import type { ClusterNodes } from '../../../support/cluster-nodes.ts';
+import { freePort } from '../../../support/free-port.ts';
+import { KafkaWire } from '../../../support/kafka-wire.ts';
+import { until } from '../../../support/wait.ts';
 import { type Feature, LOADED_TOPIC, readShard, SHARDS, type Stage } from './feature.ts';
 
 const IDLE_TOPIC = 'history';
@@ -39,7 +39,7 @@ export class Tiers implements Feature {
   static async open(folder: string): Promise<Tiers> {
     const port = await freePort();
     process.env.FIRST_PORT = `${port - STORE_PORT_OFFSET}`;
-    const { startStore } = await import('../../released/a633bc55/stand-ins.mjs');
+    const { startStore } = await import('../../../released/a633bc55/stand-ins.mjs');
     return new Tiers(port, (await startStore(folder)).close);
   }
 

@@ -7,7 +7,7 @@ import { SourceClient } from '../../../src/mirror/client/source-client.ts';
 import { runBroker } from '../../support/run-broker.ts';
 
 const world = { clock: systemClock, random: systemRandom, logger: silentLogger };
-const pem = (name) => fileURLToPath(new URL(`../../../../../test/certificates/${name}.pem`, import.meta.url));
+const pem = (name) => fileURLToPath(new URL(`../../../../../test/support/certificates/${name}.pem`, import.meta.url));
 
 /** Starts a broker. @returns a function that connects with given settings, and returns the cluster id or the error */
 async function sourceWith(settings, context = {}) {

@@ -1,9 +1,9 @@
 /** What MQTT's users keep when a topic or an imported queue gets one of their names. */
 import { RuleBook } from '@robustmq/broker-common';
 import { expect, test } from 'vitest';
-import { separateTopicNameOf } from '../../../brokers/amqp/src/queue/topics.ts';
-import { Peer } from '../../../brokers/mqtt/test/peer.ts';
-import { command, portOf, withNode } from '../node-fixture.ts';
+import { separateTopicNameOf } from '../../../../../brokers/amqp/src/queue/topics.ts';
+import { Peer } from '../../../../../brokers/mqtt/test/peer.ts';
+import { command, portOf, withNode } from '../../../support/node-fixture.ts';
 import {
   addUsers,
   ask,

@@ -5,8 +5,8 @@
 import { once } from 'node:events';
 import { encodeBatch } from '@robustmq/core';
 import rhea from 'rhea';
-import { fetchOne, produceTo } from '../../../brokers/kafka/test/support/requests.ts';
-import { eventually } from '../../../test/support/wait.ts';
+import { fetchOne, produceTo } from '../../../../../brokers/kafka/test/support/requests.ts';
+import { eventually } from '../../../../../test/support/wait.ts';
 import { PASSWORD } from './user.ts';
 
 const BY_NAME = { version: 12 };

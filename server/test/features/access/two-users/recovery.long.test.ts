@@ -1,14 +1,14 @@
 /** Names with two topics stay apart through failures and restores. */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { ClusterNodes } from '../../../test/support/cluster-nodes.ts';
-import { command, inFolder, portOf } from '../node-fixture.ts';
-import { Site } from '../snapshot/site.ts';
+import { ClusterNodes } from '../../../../../test/support/cluster-nodes.ts';
+import { command, inFolder, portOf } from '../../../support/node-fixture.ts';
+import { Site } from '../../snapshots/site.ts';
 import { addUsers, ask, checkNamesApart, fillNames, sendAndPeek, subscriber, write } from './site.ts';
 
 const USERS = ['app', 'device', 'service', 'gateway'];
 const SETS = ['brokers.amqp.port=0', 'access.anonymous=admin'];
-const DIRECTORY_ENGINE = join(import.meta.dirname, '../../../core/test/archive/directory-engine.ts');
+const DIRECTORY_ENGINE = join(import.meta.dirname, '../../../../../core/test/archive/directory-engine.ts');
 const POLL_OPTIONS = { timeout: 30_000 };
 
 const portsOf = (node) => Object.fromEntries(['admin', 'mqtt', 'amqp'].map((name) => [name, portOf(node, name)]));

@@ -1,8 +1,8 @@
 /** Users of each kind who all use the names `alerts` and `jobs`. Functions take the ports of a node. */
 import assert from 'node:assert/strict';
 import amqp from 'amqplib';
-import { Peer } from '../../../brokers/mqtt/test/peer.ts';
-import { connectHttp } from '../../../test/access/http-client.ts';
+import { Peer } from '../../../../../brokers/mqtt/test/peer.ts';
+import { connectHttp } from '../../../../../test/clients/access/http-client.ts';
 import { PASSWORD as password } from './user.ts';
 
 export const EVERYTHING = { configure: '.*', write: '.*', read: '.*' };

@@ -3,9 +3,9 @@ import { silentLogger } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { connectHttp } from '../../../test/access/http-client.ts';
-import { cases, seed } from '../../../test/support/seeds.ts';
-import { configIn, inFolder, portOf } from '../node-fixture.ts';
+import { connectHttp } from '../../../../../test/clients/access/http-client.ts';
+import { cases, seed } from '../../../../../test/support/seeds.ts';
+import { configIn, inFolder, portOf } from '../../../support/node-fixture.ts';
 import { AMQP, OTHERS, READ_BACK, receive } from './operations.ts';
 import { PASSWORD, User } from './user.ts';
 

@@ -1,8 +1,8 @@
 import amqp from 'amqplib';
 import { connectAsync } from 'mqtt';
-import { connectHttp } from '../../../test/access/http-client.ts';
-import { connectKafka } from '../../../test/access/kafka-client.ts';
-import { CODES, RemotingWire } from '../../../test/support/remoting-wire.ts';
+import { connectHttp } from '../../../../../test/clients/access/http-client.ts';
+import { connectKafka } from '../../../../../test/clients/access/kafka-client.ts';
+import { CODES, RemotingWire } from '../../../../../test/support/remoting-wire.ts';
 
 export const PASSWORD = 'a-secret-word';
 

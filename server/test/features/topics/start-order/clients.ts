@@ -5,9 +5,9 @@
 import { Kafka, Partitioners } from 'kafkajs';
 import mqtt from 'mqtt';
 import { expect } from 'vitest';
-import { CODES, messagesOf, RemotingWire } from '../../../test/support/remoting-wire.ts';
-import { channelOn, drainQueue, http, PASSWORD, send } from '../amqp/clients.ts';
-import { portOf } from '../node-fixture.ts';
+import { CODES, messagesOf, RemotingWire } from '../../../../../test/support/remoting-wire.ts';
+import { channelOn, drainQueue, http, PASSWORD, send } from '../../../protocols/amqp/clients.ts';
+import { portOf } from '../../../support/node-fixture.ts';
 
 export const TOPIC = 'sensors';
 const STREAM = { arguments: { 'x-queue-type': 'stream' } };

@@ -3,9 +3,9 @@ import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { cases, seed } from '../../../test/support/seeds.ts';
-import { channelOn, http, PASSWORD } from '../amqp/clients.ts';
-import { configIn, inFolder } from '../node-fixture.ts';
+import { cases, seed } from '../../../../../test/support/seeds.ts';
+import { channelOn, http, PASSWORD } from '../../../protocols/amqp/clients.ts';
+import { configIn, inFolder } from '../../../support/node-fixture.ts';
 import { afterTrimming, CLIENTS, TOPIC } from './clients.ts';
 
 const DAY = 86_400_000;

@@ -3,10 +3,10 @@ import { systemRandom } from '@robustmq/core';
 import { holdOn, nodeCodec } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { CODES } from '../../../test/support/remoting-wire.ts';
-import { channelOn, drainQueue, http, PASSWORD, send } from '../amqp/clients.ts';
-import { run, withNodes } from '../engine-nodes.ts';
-import { portOf, withNode } from '../node-fixture.ts';
+import { CODES } from '../../../../../test/support/remoting-wire.ts';
+import { channelOn, drainQueue, http, PASSWORD, send } from '../../../protocols/amqp/clients.ts';
+import { run, withNodes } from '../../../support/engine-nodes.ts';
+import { portOf, withNode } from '../../../support/node-fixture.ts';
 import { afterTrimming, connectMqtt, kafkaOn, SESSION, withRocket } from './clients.ts';
 
 const sets = ['brokers.amqp.port=0', 'brokers.amqp.keepAcknowledgedMs=0'];

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
 import { type RunningNode, startNode } from '@robustmq/server';
 import { beforeAll, expect, test } from 'vitest';
-import { startRabbitMq } from '../../../../test/support/servers/rabbitmq.ts';
-import { configIn, urlOf } from '../../node-fixture.ts';
+import { startRabbitMq } from '../../../../../test/support/servers/rabbitmq.ts';
+import { configIn, urlOf } from '../../../support/node-fixture.ts';
 import { PASSWORD } from '../clients.ts';
 import { OWN, SHARED } from './behaviours.ts';
 import { openHost } from './host.ts';
@@ -35,7 +35,7 @@ test.each(IS_RABBITMQ ? SHARED : ROWS)('%s (%s)', async (_names, what, check) =>
 
 test("the manual's table has the same names as the rows", async () => {
   const page = await readFile(
-    join(import.meta.dirname, '../../../../docs/reference/protocols/amqp-arguments.md'),
+    join(import.meta.dirname, '../../../../../docs/reference/protocols/amqp-arguments.md'),
     'utf8',
   );
   const documented = page.split('\n').flatMap((line) => line.split('|')[2]?.match(/(?<=`)[\w-]+(?=`)/g) ?? []);
