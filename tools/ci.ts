@@ -4,11 +4,13 @@
  */
 import { missingReferences } from '../test/support/reference-files.ts';
 import { forgetSeed, keepSeed, lastRunOf, owedAmong, readInputs, saveRun } from './suites/history.ts';
+import { tooSlowForCi } from './suites/long-in-ci.ts';
 import { readOptions } from './suites/options.ts';
 import { ALL, FIRST, nameOf, type Step } from './suites/plans.ts';
 import { installStep, interrupt, LOGS, runStep, type StepResult } from './suites/run-step.ts';
-import { schedule } from './suites/schedule.ts';
-import { expectedSeconds, recordTimes } from './suites/times.ts';
+import { expectedSeconds, schedule } from './suites/schedule.ts';
+import { record, recorded } from './suites/times.ts';
+import { batchesOf, isUntimed, untimedFiles } from './suites/untimed.ts';
 
 /** Lines of output shown for each failed step. */
 const SHOWN_LINES = 80;
@@ -22,15 +24,16 @@ const results: StepResult[] = [];
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
   process.on(signal, () => interrupt().then(() => process.exit(INCOMPLETE)));
 
-if (options.status) process.exit(printOwed() ? INCOMPLETE : 0);
+const printRemaining = options.untimed ? printUntimed : printOwed;
+if (options.status) process.exit(printRemaining() ? INCOMPLETE : 0);
 console.log(`The output of each step is in ${LOGS}/`);
-await (options.short ? runAll() : runOwed());
+await (options.short ? runAll() : options.untimed ? runUntimed() : runOwed());
 
 const failures = results.filter(({ failed }) => failed > 0);
 for (const { name, output } of failures)
   console.log(`\n=== the end of ${name}'s output\n${output.trimEnd().split('\n').slice(-SHOWN_LINES).join('\n')}`);
 if (failures.length > 0) console.log(`\nFailed: ${failures.map(({ name }) => name).join(', ')}`);
-const isIncomplete = !options.short && printOwed();
+const isIncomplete = !options.short && printRemaining();
 for (const line of missingReferences()) console.log(line);
 const total = (key: 'passed' | 'failed' | 'cpuSeconds'): number => sum(results.map((result) => result[key]));
 console.log(`\nFinished in ${minutes(process.uptime())}, with ${minutes(total('cpuSeconds'))} of CPU time.`);
@@ -66,6 +69,25 @@ async function runOwed(): Promise<void> {
   if (owedAmong([FIRST, ...ALL], requestedSeed).size === 0) forgetSeed();
 }
 
+async function runUntimed(): Promise<void> {
+  const seed = requestedSeed ?? keepSeed();
+  console.log(`Replay with ROBUSTMQ_SEED=${seed}`);
+  // A batch is not a step of the plan, so it has neither a row nor a stored pass.
+  for (const batch of batchesOf(untimedFiles(steps))) {
+    const result = await runStep(batch, deadlineMs);
+    if (result.isStopped) return;
+    print(result);
+    if (result.failed === 0) recordFiles(result);
+  }
+  // The shortest come first, so that a short run measures as many as it can.
+  const untimed = steps.filter((step) => step !== FIRST && isUntimed(step)).sort((a, b) => secondsOf(a) - secondsOf(b));
+  const needsBuild = steps.includes(FIRST) && (untimed.length > 0 || isUntimed(FIRST));
+  await schedule(needsBuild ? [FIRST, ...untimed] : untimed, jobs, async (step) => {
+    const neededMs = step === FIRST || step === untimed[0] ? 0 : secondsOf(step) * 1000;
+    if (performance.now() + neededMs < deadlineMs) await runAndSave(step, seed);
+  });
+}
+
 async function runAndSave(step: Step, seedOfRun: string): Promise<void> {
   const last = lastRunOf(step);
   // a failure cannot be escaped with another seed
@@ -85,9 +107,28 @@ async function runAndSave(step: Step, seedOfRun: string): Promise<void> {
 }
 
 function report(result: StepResult): void {
+  print(result);
+  const { name, failed, seconds, cpuSeconds } = result;
+  const isWanted = options.times || (options.untimed && recorded('all')[name] === undefined);
+  if (failed > 0 || !isWanted) return;
+  record(options.short ? 'ci' : 'all', { [name]: [seconds, cpuSeconds] });
+  recordFiles(result);
+}
+
+/** The times of files decide what CI runs, so each change to that is printed. */
+function recordFiles({ fileTimes }: StepResult): void {
+  const before = tooSlowForCi(recorded('files'));
+  // Only CI's own run replaces a time: `test:all` tries more random cases, which would push files out of CI.
+  const rows = fileTimes.filter(([file]) => options.short || recorded('files')[file] === undefined);
+  record('files', Object.fromEntries(rows));
+  for (const file of tooSlowForCi(recorded('files')))
+    if (!before.includes(file))
+      console.log(`CI no longer runs ${file}, which is too slow. To keep it, list it in tools/suites/long-in-ci.ts.`);
+}
+
+function print(result: StepResult): void {
   results.push(result);
   const { name, passed, failed, seconds, cpuSeconds, note } = result;
-  if (options.times && failed === 0) recordTimes(options.short ? 'ci' : 'all', result);
   const counts = `${String(passed).padStart(5)} ok ${String(failed).padStart(3)} not ok`;
   const times = `${String(seconds).padStart(5)} s ${String(cpuSeconds).padStart(5)} s CPU`;
   console.log(`${name.padEnd(28)}${counts} ${times}  ${note}`.trimEnd());
@@ -98,10 +139,20 @@ function printOwed(): boolean {
   const owed = owedAmong(steps, requestedSeed);
   const seconds = sum([...owed.keys()].map((step) => secondsOf(step) / (step.alone ? 1 : Math.min(jobs, owed.size))));
   console.log();
-  for (const [step, why] of owed)
-    console.log(`${nameOf(step).padEnd(28)}${minutes(secondsOf(step)).padStart(13)}  ${why}`);
+  for (const [step, why] of owed) {
+    const time = isUntimed(step) && lastRunOf(step)?.outcome !== 'passed' ? 'untimed' : minutes(secondsOf(step));
+    console.log(`${nameOf(step).padEnd(28)}${time.padStart(13)}  ${why}`);
+  }
   console.log(`Owed: ${owed.size} of ${steps.length} steps${owed.size > 0 ? `, about ${minutes(seconds)}` : ''}.`);
   return owed.size > 0;
+}
+
+/** Returns whether anything is untimed. */
+function printUntimed(): boolean {
+  const [untimed, files] = [steps.filter(isUntimed).map(nameOf), untimedFiles(steps)];
+  console.log(['', ...untimed, ...files].join('\n'));
+  console.log(`Untimed: ${untimed.length} of ${steps.length} steps, and ${files.length} long files.`);
+  return untimed.length + files.length > 0;
 }
 
 function secondsOf(step: Step): number {

@@ -100,6 +100,28 @@ describe('test:all', () => {
     expect(run(['year']).ran).toEqual([]);
   });
 
+  test('--untimed measures only what has no time, also after a pass, and says what leaves CI', () => {
+    const { run, write, copy } = checkout();
+    const [known, slow] = ['core/test/known.long.test.ts', 'core/test/slow.long.test.ts'];
+    for (const file of [known, slow]) write(file, '');
+    const before = { all: { fsync: [10, 10], 'long-core': [9, 9] }, files: { [known]: [1, 1] } };
+    write('tools/suites/times.json', JSON.stringify(before));
+    const words = ['--untimed', 'long-core', 'year', 'fsync'];
+    run(['year']);
+    const stdout = expect.stringContaining(`year\n${slow}\nUntimed: 1 of 3 steps, and 1 long files.`);
+    expect(run(['--status', ...words])).toMatchObject({ status: 3, ran: [], stdout });
+    expect(run(words, { ON_long: 'exit 1', ON_year: 'exit 1' })).toMatchObject({ status: 1, stdout });
+
+    const ON_long = `printf '["%s",[9,8]]\\n' ${known} ${slow} >"$ROBUST_TEST_TIMES"`;
+    const leaves = expect.stringContaining(`CI no longer runs ${slow}`);
+    expect(run(words, { ON_long })).toMatchObject({ status: 0, ran: ['long', 'year'], stdout: leaves });
+    expect(JSON.parse(readFileSync(join(copy, 'tools/suites/times.json'), 'utf8'))).toEqual({
+      all: { ...before.all, year: expect.any(Array) },
+      files: { ...before.files, [slow]: [9, 8] },
+    });
+    expect(run(words)).toMatchObject({ status: 0, ran: [] });
+  });
+
   test('does not shorten CI', () => {
     const { run } = checkout();
     for (const flags of [[], ['--short'], ['--short']]) expect(run([...flags, 'check']).ran).toEqual(['check']);

@@ -42,6 +42,16 @@ test('long tests that mock modules or measure the process are listed in isolated
   expect(all.filter((file) => !isolated.has(file) && needsIsolation.test(readFileSync(file, 'utf8')))).toEqual([]);
 });
 
+test('a long file leaves CI if its recorded CPU time is over 5 s, unless CI keeps it', () => {
+  const times = {
+    'core/test/fast.long.test.ts': [40, 5],
+    'core/test/busy.long.test.ts': [6, 5.1],
+    'core/test/quick-tier.node.test.ts': [60, 60],
+    'engines/segment-store/test/crash.long.test.ts': [60, 60],
+  } as const;
+  expect(tooSlowForCi(times)).toEqual(['core/test/busy.long.test.ts']);
+});
+
 describe('scheduling', () => {
   /** Starts a plan in two lanes. Each step lasts until the test finishes it. */
   async function start(steps: readonly Step[]) {

@@ -1,75 +1,44 @@
-/**
- * The long tests that CI runs: those of up to about 5 s of CPU time in times.json, and a few slower ones about crashes
- * and access. A new file in one of the whole folders runs in CI until it is listed as too slow.
- */
-const withSuffix = (pattern: string): string => `${pattern}.long.test.ts`;
+/** Derives the long tests that CI runs from their times in times.json. No long test needs anything installed. */
+import { matchesGlob } from 'node:path';
+import type { Rows } from './times.ts';
 
-export const LONG_IN_CI: readonly string[] = [
-  '{core,meta,proto,server,tables,brokers/*,engines/segment-store}/test/**/*',
+/** Wall time is not limited, because it depends on what else the machine was doing. */
+const MAX_CPU_SECONDS = 5;
+
+/** In these packages, CI runs each long file unless it is known to be too slow. So it also runs a new one. */
+const SELECTED_BY_TIME = '{core,meta,proto,server,tables,brokers/*,engines/segment-store}/test/**/*.long.test.ts';
+
+/** The files that are worth CI's time although they are slower, or belong to another package. */
+const ALWAYS_IN_CI: readonly string[] = [
+  // crashes and simulations
+  'core/test/storage/transactions',
   'engines/journal/test/{journal,sim/sim}',
-  'engines/objects/test/{archive,copies/takeover,copies/write-once,copies/store-mistakes,forgotten-commit,pack-files,year/lost-disks}',
-  'engines/objects/test/snapshots/*',
-  'test/clients/batch-cost',
-  'test/release/launcher',
-  'test/release/packed/{api-report,oldest-node}',
-  'test/repository/suites',
-].map(withSuffix);
+  'engines/segment-store/test/{crash,direct-power-cuts}',
+  'meta/test/raft/sim/sim',
+  'server/test/features/cluster/operator-cluster',
+  'server/test/features/topics/start-order/*',
+  // archives, snapshots and repairs
+  'engines/objects/test/{archive,forgotten-commit,pack-files,snapshots/*,year/lost-disks}',
+  'engines/objects/test/copies/{store-mistakes,takeover,write-once}',
+  'server/test/features/snapshots/{copies,dry-run,shared-location,topic-restore}',
+  'tables/test/repair',
+  // access
+  'server/test/{features/access/two-users/two-users,node/unexpanded-secrets}',
+  // brokers, bridges and mirrors
+  'brokers/{amqp/test/queue/queue,kafka/test/mirror/obstacles,rocketmq/test/model/group-lifetime}',
+  'brokers/mqtt/test/{broker,bridges/held,bridges/simulation}',
+  'server/test/features/{bridges/retained-exchange,mirror/left-behind}',
+  'server/test/protocols/amqp/{life-cycle,queue-rules}',
+  // the product as a whole
+  'test/{clients/batch-cost,release/launcher,release/packed/api-report,release/packed/oldest-node,repository/suites}',
+].map((pattern) => `${pattern}.long.test.ts`);
 
-export const TOO_SLOW_FOR_CI: readonly string[] = [
-  'brokers/amqp/test/failed-store',
-  'brokers/amqp/test/queue/crash',
-  'brokers/common/test/pipelined-appends',
-  'brokers/common/test/delayed/delayed-messages',
-  'brokers/common/test/keys/retained-crash',
-  'brokers/common/test/schemas/registry',
-  'brokers/common/test/state/{across-shards,failed-store}',
-  'brokers/kafka/test/failed-store',
-  'brokers/kafka/test/groups/{churn,consumer-failover,consumer-handlers,consumer-protocol}',
-  'brokers/kafka/test/mirror/cluster',
-  'brokers/kafka/test/produce/check-records',
-  'brokers/mqtt/test/{clean-wills,events,failed-store,pending-messages}',
-  'brokers/mqtt/test/bridges/refusals',
-  'brokers/rocketmq/test/signatures',
-  'brokers/rocketmq/test/model/crash',
-  'core/test/archive/{partial-transactions,tier-merges}',
-  'core/test/cluster/{costs,drain-and-remove,machines}',
-  'core/test/sim/sim',
-  'core/test/sim/cluster/{disposable,full-disks,rejoin,sim,tiers}',
-  'core/test/storage/{archive-chaos,upkeep}',
-  'engines/segment-store/test/{idle-segments,incomplete-log,memory-copies,memory-faults,open,reads-from-wal}',
-  'engines/segment-store/test/refusals',
-  'meta/test/grpc/client',
-  'meta/test/raft/{dead-voter,former-cluster,member,new-addresses,older-log,open,port,restored-copy,slow-disk,strangers}',
-  'meta/test/raft/wrong-mtu',
-  'meta/test/raft/founding/nodes',
-  'proto/test/storage',
-  'server/test/cli/{demo,operations-manual}',
-  'server/test/features/access/import-mosquitto',
-  'server/test/features/access/two-users/recovery',
-  'server/test/features/archive/{archive-queues,archive-restore,archive-tiers,tiered-topic}',
-  'server/test/features/bridges/{cluster,held,other-brokers,two-nodes}',
-  'server/test/features/clock/{clock,cluster-clock}',
-  'server/test/features/cost/{cost,cost-forecast,zone-traffic}',
-  'server/test/features/dashboard/dashboard-actions',
-  'server/test/features/delayed/later',
-  'server/test/features/engines/{added-engines,engine-removal,reload-engines}',
-  'server/test/features/mirror/{commands,mirrored-storage,schemas}',
-  'server/test/features/queues/{backlogs,queues}',
-  'server/test/features/retained/mqtt-admin',
-  'server/test/features/rollback/features',
-  'server/test/features/schemas/{schema-versions,schemas}',
-  'server/test/features/sessions/sleeping-devices',
-  'server/test/features/snapshots/{backup-manual,cluster-backup,concurrent-changes,scheduled-commands,verbs}',
-  'server/test/features/tables/{bucket,deletion,lifecycle,plain-values,restore,table-commands}',
-  'server/test/features/topics/{data-safety,held-rules}',
-  'server/test/node/{disposable,disposable-addrs,empty-disk,file-modes,founding,late-volumes,liveness,node,node-probe,pace,process,restored-node,roles,secrets,shared-ports}',
-  'server/test/node/hung-stores/protocols',
-  'server/test/plugins/names',
-  'server/test/protocols/{across-protocols,limits}',
-  'server/test/protocols/amqp/{access,bridge,limits,management-users,permissions,policies,rules,v10}',
-  'server/test/protocols/amqp/arguments/table',
-  'server/test/protocols/stomp/broker',
-  'server/test/testing/{testing,testing-options}',
-  'tables/test/{backfill,metadata,months,simulation}',
-  'tables/test/parquet/encoder',
-].map(withSuffix);
+/** CI runs the files that match these patterns, except those from {@link tooSlowForCi}. */
+export const LONG_IN_CI: readonly string[] = [SELECTED_BY_TIME, ...ALWAYS_IN_CI];
+
+export function tooSlowForCi(times: Rows): readonly string[] {
+  return Object.entries(times)
+    .filter(([file, [, cpu]]) => cpu > MAX_CPU_SECONDS && matchesGlob(file, SELECTED_BY_TIME))
+    .map(([file]) => file)
+    .filter((file) => !ALWAYS_IN_CI.some((pattern) => matchesGlob(file, pattern)));
+}

@@ -12,6 +12,7 @@ export interface Options {
   readonly short: boolean;
   readonly status: boolean;
   readonly times: boolean;
+  readonly untimed: boolean;
 }
 
 const USAGE = `npm run test:all -- [FLAG...] [STEP | SUITE | PACKAGE]...
@@ -20,6 +21,7 @@ const USAGE = `npm run test:all -- [FLAG...] [STEP | SUITE | PACKAGE]...
   --shard I/N   run part I of N
   --jobs N      run N steps at a time (default 2)
   --times       write the times of the passed steps to tools/suites/times.json
+  --untimed     run only the steps and long files that have no time there, and add their times
   --short       run the steps of .ci/run, without using or storing passes`;
 
 /** Exits if the command line is invalid. */
@@ -40,6 +42,7 @@ function parse(): Options {
       shard: { type: 'string', default: '1/1' },
       jobs: { type: 'string', default: '2' },
       times: { type: 'boolean', default: false },
+      untimed: { type: 'boolean', default: false },
       short: { type: 'boolean', default: false },
     },
     allowPositionals: true,
@@ -51,6 +54,7 @@ function parse(): Options {
   if (!/^[1-9]\d?$/.test(values.jobs)) throw new Error('--jobs takes a number from 1 to 99.');
   if (values.short && (values.status || Number.isFinite(minutes)))
     throw new Error('--short stores no passes, so it takes neither --status nor --minutes.');
+  if (values.short && values.untimed) throw new Error('--untimed measures test:all. For CI, use --short --times.');
 
   const plan = [FIRST, ...(values.short ? CI : ALL)];
   const unknown = names.find((name) => !plan.some((step) => isNamed(step, name)));

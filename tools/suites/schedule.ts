@@ -1,6 +1,6 @@
 /** Decides where and when each step of a plan runs. */
-import { FIRST, type Step } from './plans.ts';
-import { expectedSeconds } from './times.ts';
+import { FIRST, nameOf, type Step } from './plans.ts';
+import { recorded } from './times.ts';
 
 /** Starts the steps in order, up to `jobs` at a time. Nothing runs beside a step that is marked `alone`. */
 export async function schedule(
@@ -29,4 +29,9 @@ export function shardOf(steps: readonly Step[], index: number, count: number): r
     if (shortest === index - 1) chosen.add(step);
   }
   return steps.filter((step) => chosen.has(step));
+}
+
+/** A step of `test:all` that was never measured is assumed to take a fifth of its limit. */
+export function expectedSeconds(step: Step): number {
+  return recorded('all')[nameOf(step)]?.[0] ?? (step.minutes * 60) / 5;
 }

@@ -1,27 +1,26 @@
-/** times.json has the wall and CPU seconds of each step and test file. */
+/** times.json has the wall and CPU seconds of steps and test files. What has never been measured has no row. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ROOT } from './inputs.ts';
-import { nameOf, type Step } from './plans.ts';
-import type { StepResult } from './run-step.ts';
 
-type Times = Record<'ci' | 'all' | 'files', Record<string, readonly [wall: number, cpu: number]>>;
+export type Seconds = readonly [wall: number, cpu: number];
+export type Rows = Readonly<Record<string, Seconds>>;
+type Section = 'ci' | 'all' | 'files';
 
 const FILE = join(import.meta.dirname, 'times.json');
-const times: Times = JSON.parse(readFileSync(FILE, 'utf8'));
+const times: Record<Section, Rows> = JSON.parse(readFileSync(FILE, 'utf8'));
 
-/** A step of `test:all` that was never measured is assumed to take a fifth of its limit. */
-export function expectedSeconds(step: Step): number {
-  return times.all[nameOf(step)]?.[0] ?? (step.minutes * 60) / 5;
+export function recorded(section: Section): Rows {
+  return times[section];
 }
 
-export function recordTimes(plan: 'ci' | 'all', { name, seconds, cpuSeconds, fileTimes }: StepResult): void {
-  times[plan][name] = [seconds, cpuSeconds];
-  Object.assign(times.files, Object.fromEntries(fileTimes));
-  for (const file of Object.keys(times.files)) if (!existsSync(join(ROOT, file))) delete times.files[file];
-  const sections = Object.entries(times).map(([section, rows]) => {
-    const lines = Object.entries(rows).map(([name, row]) => `    ${JSON.stringify(name)}: [${row.join(', ')}]`);
-    return `  "${section}": {\n${lines.sort().join(',\n')}\n  }`;
+/** Adds or replaces rows, and removes those of files that no longer exist. */
+export function record(section: Section, added: Rows): void {
+  times[section] = { ...times[section], ...added };
+  const exists = ([file]: readonly [string, Seconds]): boolean => existsSync(join(import.meta.dirname, '../..', file));
+  times.files = Object.fromEntries(Object.entries(times.files).filter(exists));
+  const sections = Object.entries(times).map(([name, rows]) => {
+    const lines = Object.entries(rows).map(([key, row]) => `    ${JSON.stringify(key)}: [${row.join(', ')}]`);
+    return `  "${name}": {\n${lines.sort().join(',\n')}\n  }`;
   });
   writeFileSync(FILE, `{\n${sections.join(',\n')}\n}\n`);
 }
