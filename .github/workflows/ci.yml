@@ -16,7 +16,12 @@ concurrency:
 
 jobs:
   test:
-    name: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 'ci' || 'test:all' }}
+    name: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 'ci' || format('test:all {0}', matrix.shard) }}
+    strategy:
+      fail-fast: false
+      matrix:
+        # test/repository/ci.test.ts checks that each nightly shard is expected to fit its time limit
+        shard: ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[1]' || '[1, 2, 3, 4, 5, 6]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:
@@ -43,23 +48,28 @@ jobs:
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: ~/.cache/robustmq
-          key: servers-${{ github.event_name }}-${{ hashFiles('tools/install/*.sh', '**/*pom.xml') }}
-          restore-keys: servers-
+          key: servers-${{ github.event_name }}-${{ matrix.shard }}-${{ hashFiles('tools/install/*.sh', '**/*pom.xml') }}
+          restore-keys: |
+            servers-${{ github.event_name }}-${{ matrix.shard }}-
+            servers-
       # as root: the suite `three-hosts` creates network namespaces
       - if: github.event_name == 'push' || github.event_name == 'pull_request'
         run: sudo --preserve-env env "PATH=$PATH" .ci/run
         timeout-minutes: 90
       # as root: some suites mount file systems and create network namespaces
+      # --minutes fails the shard before the job's limit cancels it, so that it still lists what it owes
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         run: |
           npm ci
-          sudo --preserve-env env "PATH=$PATH" npm run test:all
+          sudo --preserve-env env "PATH=$PATH" npm run test:all -- --shard "$SHARD" --minutes 340
+        env:
+          SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
       # the actions that save caches and logs do not run as root
       - if: always()
         run: sudo chown -R --from=root "$USER" "$HOME"
       - if: failure()
         uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
-          name: logs
+          name: logs-${{ matrix.shard }}
           path: .cache/logs
           include-hidden-files: true

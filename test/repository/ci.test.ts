@@ -1,21 +1,25 @@
 import { existsSync, globSync, readFileSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
+import { parse } from 'yaml';
 import { installCommand } from '../../tools/install/install.ts';
 import { ISOLATED } from '../../tools/suites/isolated.ts';
+import { tooSlowForCi } from '../../tools/suites/long-in-ci.ts';
 import { SUITES } from '../../tools/suites/parts.ts';
 import { ALL, CI, FIRST, nameOf, type Step } from '../../tools/suites/plans.ts';
-import { schedule, shardOf } from '../../tools/suites/schedule.ts';
+import { expectedSeconds, schedule, shardOf } from '../../tools/suites/schedule.ts';
 import { tally } from '../../tools/suites/tally.ts';
+import { referencePath } from '../support/reference-files.ts';
 
-test('test:all runs every suite', () => {
+const jobsOf = (workflow: string) => parse(readFileSync(`.github/workflows/${workflow}.yml`, 'utf8')).jobs;
+
+test('test:all or the weekly workflow runs every suite', () => {
+  const { matrix } = jobsOf('test-quality').measure.strategy;
   const exceptions = [
-    // they measure the tests, not the product
-    'coverage',
-    'stryker',
-    'stryker-engine',
-    // runs a folder that the caller names
-    'mqtt-sequences',
+    ...matrix.suite,
+    ...matrix.include.map(({ suite }) => suite),
+    // planned wherever its files are
+    ...(referencePath('ROBUSTMQ_MQTT_SEQUENCES') === undefined ? ['mqtt-sequences'] : []),
     // parts of `native`
     'disaster',
     's3-archive',
@@ -84,6 +88,18 @@ describe('scheduling', () => {
     const shards = Array.from({ length: count }, (_, at) => shardOf([FIRST, ...ALL], at + 1, count));
     expect(shards.map(([first]) => first)).toEqual(Array(count).fill(FIRST));
     expect(shards.flatMap((steps) => steps.slice(1).map(nameOf)).sort()).toEqual(ALL.map(nameOf).sort());
+  });
+
+  test('each nightly shard fits its job, even in one lane at half the speed after an hour of installing', () => {
+    const job = jobsOf('ci').test;
+    const shards = JSON.parse(/'(\[1, .*?\])'/.exec(job.strategy.matrix.shard)[1]);
+    const limit = Number(/--minutes (\d+)/.exec(job.steps.map(({ run }) => run).join())[1]);
+    expect(shards).toEqual(shards.map((_, at) => at + 1));
+    expect(limit).toBeLessThan(job['timeout-minutes']);
+    for (const shard of shards) {
+      const seconds = shardOf([FIRST, ...ALL], shard, shards.length).reduce((sum, s) => sum + expectedSeconds(s), 0);
+      expect(60 + (2 * seconds) / 60, `shard ${shard}; add one to ci.yml`).toBeLessThan(limit);
+    }
   });
 
   test.each([1, 2, 5])('every step runs exactly once in %i lanes', async (jobs) => {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Brings Stryker, a quarter of all packages for a check that is made by hand. Does nothing when it is there; the next npm ci takes it away.
+# Brings Stryker, a quarter of all packages for a check that runs only once a week. Does nothing when it is there; the next npm ci takes it away.
 set -euo pipefail
 
 cd "$(dirname "$0")/../.."

@@ -385,6 +385,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   'mqtt-sequences': {
     what: 'MQTT packet sequences from a folder, compared byte for byte',
+    inputs: [...NODE, 'test/clients/mqtt-sequences', 'test/clients/quic'],
     run: 'node test/clients/mqtt-sequences/run.ts',
   },
   native: {

@@ -1,6 +1,8 @@
 /** What CI and `npm run test:all` run. Steps start in this order. */
-import { LONG_IN_CI, TOO_SLOW_FOR_CI } from './long-in-ci.ts';
+import { referencePath } from '../../test/support/reference-files.ts';
+import { LONG_IN_CI, tooSlowForCi } from './long-in-ci.ts';
 import { LOCAL_ENGINES, NODE, PACKAGES, PRODUCT, STORAGE, SUITES_TEST, UPGRADE_SCRIPTS } from './parts.ts';
+import { recorded } from './times.ts';
 
 export interface Step {
   /** A key of `SUITES` in parts.ts. */
@@ -174,6 +176,8 @@ export const ALL: readonly Step[] = [
   { suite: 'amqp-versions', minutes: 10 },
   { suite: 'qpid', minutes: 8 },
   { suite: 'mqtt-clients', minutes: 10 },
+  // Without mosquitto's sequences, the run's last lines say that they were not compared.
+  ...(referencePath('ROBUSTMQ_MQTT_SEQUENCES') === undefined ? [] : [{ suite: 'mqtt-sequences', minutes: 10 }]),
   { suite: 'quic', minutes: 16 },
   { suite: 'quic-flowsdk', minutes: 4 },
   { suite: 'amqp-clients', minutes: 10 },

@@ -1,7 +1,10 @@
 /**
  * For `npm test -- stryker` and `npm test -- stryker-engine`. engines/segment-store/test/README.md lists the surviving
- * mutants.
+ * mutants. `STRYKER_SHARD=2/3` mutates a third of the files.
  */
+import { globSync } from 'node:fs';
+
+const [shard, shards] = (process.env.STRYKER_SHARD ?? '1/1').split('/').map(Number);
 const project = process.env.ROBUST_TEST_PROJECT ?? 'mutation';
 
 /** The files to mutate, keyed by the project in `vitest.config.ts` that tests them. */
@@ -21,7 +24,9 @@ const MUTATED = {
 
 export default {
   testRunner: 'vitest',
-  mutate: MUTATED[project],
+  mutate: globSync(MUTATED[project])
+    .sort()
+    .filter((_, at) => at % shards === shard - 1),
   mutator: { excludedMutations: ['StringLiteral'] },
   coverageAnalysis: 'perTest',
   concurrency: 1,
