@@ -93,6 +93,10 @@ test('links between our own pages resolve, including their anchors', () => {
   expect(broken).toEqual([]);
 });
 
+test('the README has at most 120 lines', () => {
+  expect(readFileSync(join(ROOT, 'README.md'), 'utf8').trimEnd().split('\n').length).toBeLessThanOrEqual(120);
+});
+
 test('the guide has at most eight pages and 6,000 words', () => {
   const guide = filesBelow(join(ROOT, 'docs/guide'));
   expect(guide.length).toBeLessThanOrEqual(8);

@@ -1,20 +1,17 @@
-/**
- * Runs the README's examples in a folder that looks like a clone. ../clients/tables/manual.test.ts runs the one with
- * DuckDB.
- */
+/** Runs the README's examples in a folder that looks like a clone. ./guide runs the one with real clients. */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { codeBlocksOf } from '../support/manual-section.ts';
+import { codeBlocksOf, inlineCodeOf } from '../support/manual-section.ts';
 import { ServerProcess } from '../support/server-process.ts';
 
 const blocksOf = (heading: string) => codeBlocksOf('../README.md', heading).map(({ text }) => text);
-const [rules, move] = blocksOf('Choose an engine for each topic');
-const [tiers, forecast] = blocksOf('Archive to S3 by cost');
-const [engine, instance] = blocksOf('Write an engine');
+const inline = (start: string) => inlineCodeOf('../README.md', start);
+const [rules] = blocksOf('Choose an engine for each topic');
+const [engine] = blocksOf('Write an engine');
 
 let cwd: string;
 let server: ServerProcess;
@@ -22,8 +19,7 @@ beforeAll(async () => {
   cwd = mkdtempSync(join(tmpdir(), 'robust-readme-'));
   for (const name of ['bin', 'node_modules']) symlinkSync(join(import.meta.dirname, '../..', name), join(cwd, name));
   writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }');
-  writeFileSync(join(cwd, 'robust.yaml'), rules + instance);
-  writeFileSync(join(cwd, 'tiers.yaml'), tiers);
+  writeFileSync(join(cwd, 'robust.yaml'), rules + inline('engines:'));
   writeFileSync(join(cwd, 'my-engine.js'), engine);
   server = new ServerProcess({ cwd, data: 'data', config: 'robust.yaml', sets: ['storage.maintenanceIntervalMs=200'] });
   await server.ready();
@@ -44,18 +40,20 @@ async function run(script: string): Promise<string> {
   return (await promisify(execFile)('sh', ['-ec', script], { cwd, env })).stdout;
 }
 
-test('the first example reads the record that it publishes', async () => {
-  expect(await run(blocksOf('Publish and read')[0])).toBe('Published 1 record to greetings.\nhello\n');
+test('the example with real clients is the one that the guide runs', () => {
+  const [{ text }] = codeBlocksOf('guide/2-connect.md', 'Publish with MQTT, read with Kafka');
+  expect(blocksOf('Keep your client')).toEqual([text]);
 });
 
 test('a rule puts a topic in memory, and its record then moves to the disk', async () => {
-  const [publish, alter, describe] = move.split('\n');
+  const [publish, describe] = ['pub metrics 21.5', 'topic describe metrics'].map((line) => `bin/robust-server ${line}`);
+  const alter = inline('bin/robust-server topic alter');
   expect(await run(`${publish}\n${describe}`)).toMatch(/OPEN +memory/);
   expect(await run(`${alter}\n${describe}`)).toMatch(/SEALED +local/);
 });
 
-test('the forecast prices both tiers without credentials', async () => {
-  const output = await run(forecast);
+test("the guide's forecast prices both tiers without credentials", async () => {
+  const output = await run(`PATH=$PWD/bin:$PATH\n${codeBlocksOf('guide/4-archive.md', 'Forecast the cost')[0].text}`);
   for (const tier of ['warm', 'cold']) expect(output).toMatch(new RegExp(`${tier} .*\\d\\.\\d\\d`));
 });
 
@@ -65,5 +63,7 @@ test("the README's engine stores a topic", async () => {
 });
 
 test("the README's engine passes the conformance checks of a store", async () => {
-  expect(await run(blocksOf('Check an engine')[0])).toMatch(/All MUST (of this run )?passed|No MUST failed/);
+  expect(await run(inline('npx --no-install robust-conformance'))).toMatch(
+    /All MUST (of this run )?passed|No MUST failed/,
+  );
 }, 300_000);

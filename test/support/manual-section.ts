@@ -22,6 +22,14 @@ export function codeBlocksIn(markdown: string): CodeBlock[] {
   return [...markdown.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)].map(([, language, text]) => ({ language, text }));
 }
 
+/** The first inline code in a page of docs/ that begins with `start`. */
+export function inlineCodeOf(page: string, start: string): string {
+  const text = readFileSync(join(import.meta.dirname, '../../docs', page), 'utf8');
+  const code = text.match(/(?<=`)[^`\n]+(?=`)/g)?.find((span) => span.startsWith(start));
+  if (code === undefined) throw new Error(`${page} has no inline code that begins with "${start}"`);
+  return code;
+}
+
 /** Replaces each `host:port` of the manual with a local port. @throws if the text names any other address */
 export function onLoopback(text: string, ports: Readonly<Record<string, number>>): string {
   return text.replaceAll(/(?:[\w.-]*example\.com|localhost)(?::\d+)?/g, (address) => {

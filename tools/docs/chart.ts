@@ -1,4 +1,4 @@
-/** Draws the README's chart from the saved results of `npm run bench -- figures`. */
+/** Draws the chart of the benchmarks page from the saved results of `npm run bench -- figures`. */
 import { GROUPS } from '../../bench/figures/groups.ts';
 import type { Results } from '../../bench/figures/results.ts';
 import { median } from '../../bench/support/closed-loop.ts';
@@ -9,6 +9,10 @@ const COLUMNS = [
   ['kafka', 'cluster'],
   ['mqtt', 'amqp', 'rocketmq'],
 ];
+/** What a group's bars would hide, printed below them. */
+const NOTES: Readonly<Record<string, string>> = {
+  cluster: "Both cores are busy here. With idle cores, RobustMQ's median latency is higher than Kafka's.",
+};
 const COLUMN_WIDTH = 540;
 const NAME_WIDTH = 180;
 const BAR_WIDTH = 130;
@@ -27,6 +31,10 @@ export function chartOf(results: Results): string {
       for (const figure of figuresOf(results, group).filter(({ unit }) => !unit.startsWith('CPU'))) {
         parts.push(...barsOf(figure, x, y + GAP + LINE));
         y += GAP + (1 + figure.sides.length) * LINE;
+      }
+      if (group in NOTES) {
+        y += GAP + LINE;
+        parts.push(text(x, y, NOTES[group]));
       }
     }
     height = Math.max(height, y + 2 * LINE);

@@ -18,6 +18,7 @@ import { readResults } from '../../bench/figures/results.ts';
 import { allErrors } from '../../server/src/features/registry.ts';
 import { chartOf } from './chart.ts';
 import { figureSections } from './figures.ts';
+import { headlineTable } from './headline.ts';
 
 export const ROOT: string = join(import.meta.dirname, '../..');
 
@@ -45,6 +46,7 @@ export async function pages(): Promise<readonly { readonly path: string; readonl
       path: 'docs/reference/benchmarks.md',
       text: fillSections('docs/reference/benchmarks.md', figureSections(readResults())),
     },
+    { path: 'README.md', text: fillSections('README.md', { figures: headlineTable(readResults()) }) },
     { path: 'docs/reference/peers.svg', text: chartOf(readResults()) },
   ];
 }

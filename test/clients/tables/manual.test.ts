@@ -1,6 +1,6 @@
-/** Runs the examples of the README and the manual, and the query that `table describe` prints. */
+/** Runs the examples of the manual, and the query that `table describe` prints. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { codeBlocksOf } from '../../support/manual-section.ts';
+import { codeBlocksOf, inlineCodeOf } from '../../support/manual-section.ts';
 import { type S3Server, startMinio } from '../../support/servers/s3-server.ts';
 import { Site } from './site.ts';
 
@@ -16,9 +16,9 @@ afterAll(async () => {
   await minio.stop();
 });
 
-test("the README's five lines publish with mosquitto_pub and query with DuckDB", async () => {
-  const blocks = codeBlocksOf('../README.md', 'A minute with real clients');
-  const lines = blocks.filter(({ text }) => text.includes('duckdb')).flatMap(({ text }) => text.trim().split('\n'));
+test("the guide's five lines publish with mosquitto_pub and query with DuckDB", async () => {
+  const [{ text }] = codeBlocksOf('guide/2-connect.md', 'Query with SQL');
+  const lines = [...text.trim().split('\n'), inlineCodeOf('guide/2-connect.md', 'duckdb')];
   expect(lines).toHaveLength(5);
   await site.run('sh', '-ec', lines.slice(0, 4).join('\n'));
   // the example's sleep can be too short on a busy machine

@@ -1,22 +1,24 @@
 import { expect } from 'vitest';
-import { codeBlocksOf } from '../../support/manual-section.ts';
+import { codeBlocksOf, inlineCodeOf } from '../../support/manual-section.ts';
 import type { Project } from './project.ts';
 
 /** A command that is not installed must fail, and not be looked up in the registry. */
 const OFFLINE = { npm_config_offline: 'true' };
 const blocksOf = (heading: string, page = '../README.md') => codeBlocksOf(page, heading).map(({ text }) => text);
+const inline = (start: string) => inlineCodeOf('../README.md', start);
 
-/** Chooses engines, prices an archive, and writes and checks an engine, with the README's own text. */
+/** Chooses engines, prices an archive, and writes and checks an engine, with the text of the README and the guide. */
 export async function followReadme(project: Project): Promise<void> {
-  const [rules, move] = blocksOf('Choose an engine for each topic');
-  const [tiers, forecast] = blocksOf('Archive to S3 by cost');
-  const [engine, instance] = blocksOf('Write an engine');
-  project.write('robust.yaml', rules + instance);
-  project.write('tiers.yaml', tiers);
+  const [rules] = blocksOf('Choose an engine for each topic');
+  const move = `robust-server pub metrics 21.5\n${blocksOf('Move a topic', 'guide/3-choose-engines.md')[0]}`;
+  const [forecast] = blocksOf('Forecast the cost', 'guide/4-archive.md');
+  const [engine] = blocksOf('Write an engine');
+  project.write('robust.yaml', rules + inline('engines:'));
   project.write('my-engine.js', engine);
   const output = await useEngine(project, move + forecast);
   for (const line of [/SEALED +local/, /cold .*\d\.\d\d/]) expect(output).toMatch(line);
-  expect(await project.run(blocksOf('Check an engine')[0], OFFLINE)).toMatch(/All MUST.* passed|No MUST.* failed/);
+  const check = inline('npx --no-install robust-conformance');
+  expect(await project.run(check, OFFLINE)).toMatch(/All MUST.* passed|No MUST.* failed/);
 }
 
 /** Generates an engine as the guide says, checks it, packs it and installs it next to the server. */
@@ -31,6 +33,6 @@ export async function followEngineGuide(project: Project, checks: string): Promi
 }
 
 async function useEngine(project: Project, commands: string): Promise<string> {
-  const SCRIPT = commands.replaceAll('bin/robust-server', 'npx robust-server');
+  const SCRIPT = commands.replaceAll(/^robust-server/gm, 'npx robust-server');
   return await project.run('node own-engine.mjs', { ...OFFLINE, SCRIPT });
 }
