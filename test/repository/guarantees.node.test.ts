@@ -23,3 +23,7 @@ test("each link's title occurs in its test file", () => {
   const stale = links.filter(([, , path, title]) => !readFileSync(new URL(path, PAGE), 'utf8').includes(title));
   expect(stale.map(([definition]) => definition)).toEqual([]);
 });
+
+test("no link's title is only an identifier or a flag", () => {
+  expect(links.map(([, , , title]) => title).filter((title) => /^([\w.]+|--\S+)$/.test(title))).toEqual([]);
+});
