@@ -26,7 +26,7 @@ const ALWAYS_IN_CI: readonly string[] = [
   'server/test/{features/access/two-users/two-users,node/unexpanded-secrets}',
   // brokers, bridges and mirrors
   'brokers/{amqp/test/queue/queue,kafka/test/mirror/obstacles,rocketmq/test/model/group-lifetime}',
-  'brokers/mqtt/test/{broker,bridges/held,bridges/simulation}',
+  'brokers/mqtt/test/{broker,bridges/delays,bridges/held,bridges/simulation}',
   'server/test/features/{bridges/retained-exchange,mirror/left-behind}',
   'server/test/protocols/amqp/{life-cycle,queue-rules}',
   // the product as a whole

@@ -12,7 +12,6 @@ import {
   StorageError,
   type StoredRecord,
   type Topic,
-  type TopicOverrides,
 } from '@robustmq/core';
 import { mirrorRefusal, QUEUE_NAME_ANNOTATION, queueOfSeparateTopic } from '@robustmq/core/internal';
 import { recordsAt } from '../log/records-at.ts';
