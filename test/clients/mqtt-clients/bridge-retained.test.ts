@@ -33,7 +33,12 @@ test.each(['mqttv50', 'mqttv311'])(
     const latest = {};
     for (const [round, outage] of outages.entries()) {
       const writes = writesOf(rounds[round], round);
-      for (const { topic, payload } of writes) if (topic.startsWith('both/')) latest[topic] = payload || undefined;
+      const before = { ...latest };
+      for (const { topic, payload, side } of writes) {
+        // without the bridge's session, the hub tells nobody of a deletion, so the edge's value comes back
+        const isMissed = outage === 'hub without its data' && side === 'hub' && payload === '';
+        if (topic.startsWith('both/')) latest[topic] = isMissed ? before[topic] : payload || undefined;
+      }
       await Promise.all([ours, theirs].map((pair) => play(pair, outage, writes)));
       const expected = {
         edge: { ...latest, ...(await retainedAt(theirs.edge, ['in/#', 'out/#'])) },
