@@ -33,6 +33,7 @@ import { pendingErasure } from './pending-erasure.ts';
 import { putSchemas } from './schemas-object.ts';
 import type { FoundSegment, Segments } from './segment/segments.ts';
 import { ObjectWriter } from './segment/writer.ts';
+import type { SessionWatch } from './session-watch.ts';
 import type { RetryingStore } from './store/retrying.ts';
 import type { StoreOwnership } from './store-ownership.ts';
 import type { Sweeper } from './sweeper.ts';
@@ -44,6 +45,7 @@ export interface EngineParts {
   readonly segments: Segments;
   readonly images: Images;
   readonly compaction: Compaction;
+  readonly sessions: SessionWatch;
   readonly sweeper: Sweeper;
   readonly log: LogWriter;
   readonly window: Window;
@@ -96,7 +98,15 @@ export class ObjectEngine implements StorageEngine {
     return this.#parts.tables.chargedTo(usageId);
   }
 
-  async create(id: string, { base, epoch, state, label }: CreateOptions): Promise<SegmentWriter> {
+  create(id: string, options: CreateOptions): Promise<SegmentWriter> {
+    return this.#parts.sessions.resuming(() => this.#create(id, options));
+  }
+
+  recover(id: string, { epoch }: { readonly epoch: number }): Promise<Recovered> {
+    return this.#parts.sessions.resuming(() => this.#recover(id, epoch));
+  }
+
+  async #create(id: string, { base, epoch, state, label }: CreateOptions): Promise<SegmentWriter> {
     await this.#parts.ownership.acceptsSegment();
     const { random, session } = this.#environment;
     const uid = random.uuid();
@@ -136,7 +146,7 @@ export class ObjectEngine implements StorageEngine {
     return writer;
   }
 
-  async recover(id: string, { epoch }: { readonly epoch: number }): Promise<Recovered> {
+  async #recover(id: string, epoch: number): Promise<Recovered> {
     for (;;) {
       const { row, revision } = await this.#segments.get(id);
       if (epoch < row.epoch)

@@ -271,6 +271,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       tables,
       leaseStore,
       growing: growingFiles,
+      sessions,
       sweeper: new Sweeper(environment, compaction, sessions, settings.orphanGraceMs),
       log: new LogWriter({
         target,

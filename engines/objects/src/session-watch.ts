@@ -5,7 +5,7 @@
  * was stored before the row was last written, so any node may delete such an object once it is unreferenced. Nor is
  * an upload of records committed if it was unfinished at the suspension.
  */
-import type { EngineContext } from '@robustmq/core';
+import { type EngineContext, isStorageError } from '@robustmq/core';
 import type { Environment } from './environment.ts';
 import type { GrowingFile } from './log/growing-file.ts';
 import {
@@ -58,6 +58,7 @@ export class SessionWatch {
   readonly #options: SessionWatchOptions;
   /** When each node that is down was first seen so, in monotonic ms. */
   #downSince = new Map<number, number>();
+  #checkingOwn: Promise<void> | undefined;
 
   constructor(options: SessionWatchOptions) {
     this.#options = options;
@@ -71,7 +72,7 @@ export class SessionWatch {
     for await (const { key, value, revision } of meta.rows(SESSION_PREFIX)) {
       const node = Number(key.slice(SESSION_PREFIX.length));
       const row = sessionCodec.decode(value, key);
-      if (row.uid === session.uid) await this.#checkOwn({ key, revision, row });
+      if (row.uid === session.uid) await this.#checkOwn();
       if (key === session.guard.key || row.uid === '') continue;
       if (await isGone?.(node)) await endSession({ meta, node, random, clock });
       else if (row.canResume === true && row.isSuspended !== true) others.set(node, { key, revision, row });
@@ -81,9 +82,33 @@ export class SessionWatch {
     await this.#suspendDown(others);
   }
 
-  async #checkOwn(found: FoundSession): Promise<void> {
+  /** Repeats `work` if it was fenced by a suspension, because a node is given shards as soon as it returns. */
+  async resuming<T>(work: () => Promise<T>): Promise<T> {
+    const { session } = this.#options.environment;
+    const { guard } = session;
+    try {
+      return await work();
+    } catch (error) {
+      if (!isStorageError(error, 'FENCED')) throw error;
+      await this.#checkOwn();
+      if (session.guard === guard) throw error;
+      return await work();
+    }
+  }
+
+  #checkOwn(): Promise<void> {
+    this.#checkingOwn ??= this.#resumeIfSuspended().finally(() => {
+      this.#checkingOwn = undefined;
+    });
+    return this.#checkingOwn;
+  }
+
+  async #resumeIfSuspended(): Promise<void> {
     const { environment, growing, mayWrite } = this.#options;
-    const { session, objects } = environment;
+    const { meta, session, objects } = environment;
+    const entry = await meta.get(session.guard.key);
+    const found = entry && { ...entry, row: sessionCodec.decode(entry.value, entry.key) };
+    if (found?.row.uid !== session.uid) return;
     if (found.row.isSuspended === true) {
       // other nodes may delete the files that were open, so nothing more may be committed to them
       await Promise.all(growing.map((file) => file.end()));

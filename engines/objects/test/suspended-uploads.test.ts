@@ -70,6 +70,22 @@ test('deletions that arrive after the node has returned do not hit its new uploa
   await run(Promise.all([away.close(), other.close()]));
 });
 
+test.each([
+  ['creates', (engine, id) => engine.create(`${id}-new`, SEGMENT).then(() => 1)],
+  ['recovers', (engine, id) => engine.recover(id, { epoch: 2 }).then(({ end }) => end)],
+])('a node that has returned %s segments at once, before its next maintenance', async (_, open) => {
+  const { clock, away, other, run, maintain } = await start();
+  const [[, , append]] = UPLOADS;
+  const ids = ['a', 'b', 'c'];
+  for (const id of ids) await run(append(other, id));
+  await maintain(other);
+  await clock.advance(30 * MINUTE);
+  await maintain(other);
+  expect(await run(Promise.all(ids.map((id) => open(away, id))))).toEqual([1, 1, 1]);
+  await run(append(away, 'committed-after'));
+  await run(Promise.all([away.close(), other.close()]));
+});
+
 /** Two nodes on one bucket. The cluster takes the first one to be down. */
 async function start() {
   const [clock, random, meta] = [new VirtualClock(), new SeededRandom(1), new MemoryMeta()];
