@@ -45,6 +45,8 @@ export interface MirrorHead {
   readonly lateEnd?: number;
   /** The source's log start, if a queue's mirror keeps more. The queue has finished the records below it. */
   readonly sourceStart?: number;
+  /** The source's latest gaps below the log's end. They are holes in sealed segments, which no row shows. */
+  readonly gaps?: readonly { readonly base: number; readonly end: number }[];
 }
 
 export const NEW_HEAD: HeadRow = { epoch: 0, owner: 0, logStart: 0, reserved: 0, nextSeq: 1 };

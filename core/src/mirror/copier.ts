@@ -20,6 +20,7 @@ const MAX_APPEND_BYTES = 1024 * 1024;
 /** A segment is sealed by its committed aborts, so those in flight can take it past `MAX_ABORTED`. */
 const MAX_ABORTS_IN_FLIGHT = 100;
 const MAX_LISTED_ABORTS = 1000;
+const MAX_GAPS = 64;
 
 interface Copy {
   readonly batches: readonly CopiedBatch[];
@@ -111,6 +112,15 @@ export class Copier {
       if (sourceStart <= (this.#head.sourceStart ?? 0)) return;
       await this.#admit();
       await this.#store({ sourceStart });
+    });
+  }
+
+  storeGaps(gaps: NonNullable<MirrorHead['gaps']>): Promise<void> {
+    return this.#inOrder(async () => {
+      await this.#admit();
+      const known = this.#head.gaps ?? [];
+      const added = gaps.filter(({ base }) => base >= (known.at(-1)?.end ?? 0));
+      await this.#store({ gaps: [...known, ...added].slice(-MAX_GAPS) });
     });
   }
 

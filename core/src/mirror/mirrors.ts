@@ -261,6 +261,11 @@ export class Mirrors {
     if (queue !== undefined && log.logStart < sourceStart) await log.part(Copier).storeSourceStart(sourceStart);
   }
 
+  /** Records that offsets which the copy has passed are gaps at the source, so that lag leaves them out. */
+  async storeGaps(shard: Shard, gaps: NonNullable<MirrorHead['gaps']>): Promise<void> {
+    await this.#logOf(shard).part(Copier).storeGaps(gaps);
+  }
+
   /** Aborts the open transactions of these producers at the log's end, without using an offset. */
   async abort(shard: Shard, producerIds: ReadonlySet<number>): Promise<void> {
     await this.#logOf(shard).part(Copier).abort(producerIds);

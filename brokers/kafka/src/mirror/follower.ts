@@ -171,6 +171,10 @@ export class Follower {
       [from, batches] = [offset, batches.slice(before.length)];
     }
     if (end > from) await this.#shard.copy?.(batches, { from, end, arrivals });
+    const gaps = gapsIn(told)
+      .map((gap) => ({ base: Math.max(gap.base, start), end: Math.min(gap.end, end) }))
+      .filter((gap) => gap.base < gap.end);
+    if (gaps.length > 0) await this.#context.mirrors.storeGaps(this.#shard, gaps);
     if (end > start) this.#lag.copied(end, timestamp);
     // an empty answer says nothing about a copy that keeps failing
     if (end === start && !this.#lag.isCaughtUp) return;

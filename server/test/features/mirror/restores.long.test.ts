@@ -50,6 +50,20 @@ test("a mirror's lag leaves out a gap that lies ahead at the source", async () =
   expect(await recordsOf(copy.node, 'orders')).toEqual(await recordsOf(source.node, 'orders'));
 });
 
+test("a mirror's readers leave out the source's gap, also after a restart and a promotion", async () => {
+  const source = await backedUpSource();
+  await deleteAndRestore(source);
+  await append(source.node, 'orders', ['d']);
+  const copy = await startSite(following(source));
+  const toRead = async () => /(\d+) records/.exec(await copy.run('topic delete orders --dry-run'))?.[1];
+  await poll(() => statusOf(copy)).toMatchObject({ lagRecords: 0 });
+  expect(await toRead()).toBe('4');
+  await copy.restart();
+  await copy.run('mirror promote orders');
+  await append(copy.node, 'orders', ['e']);
+  expect(await toRead()).toBe('5');
+});
+
 test('a mirror of a source that ends with a gap catches up, also after a restart, and is promoted', async () => {
   const source = await backedUpSource();
   await deleteAndRestore(source);
