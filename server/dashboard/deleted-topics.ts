@@ -1,7 +1,7 @@
 import type { TopicRestore } from '@robustmq/core/internal/snapshot';
 import { h } from 'preact';
 import { useState } from 'preact/hooks';
-import type { DeletedTopicJson } from '../src/features/undo/undo-routes.ts';
+import type { DeletedTopicJson } from '../src/features/undo/deleted-topics.ts';
 import { call, url, useJson, useOnce } from './api.ts';
 import { Field, Form, type Values } from './form.ts';
 import { count, size, time } from './format.ts';
@@ -25,7 +25,7 @@ function List(): View {
       topics,
       {
         Topic: ({ name }) => name,
-        'Last snapshot': ({ at }) => time(Date.parse(at)),
+        Snapshot: ({ at }) => time(Date.parse(at)),
         Records: ({ records, goneRecords: gone }) =>
           `${records > 0 ? 'up to ' : ''}${count(records)}${gone > 0 ? ` (${count(gone)} erased or expired)` : ''}`,
         Restore: (one) => (one.records > 0 || one.goneRecords === 0 ? h(Restore, one) : 'No record is left'),

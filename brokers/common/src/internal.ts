@@ -20,7 +20,7 @@ export { compileNamePattern, type NamePattern, patternFor } from './access/name-
 export { PasswordChecks } from './access/password-checks.ts';
 export { HASH_ALGORITHMS } from './access/password-hash.ts';
 export { PasswordRevocations } from './access/password-revocations.ts';
-export { allowsTopicName, hasExclusion } from './access/rules.ts';
+export { allowsTopicName, deniesTopic, hasExclusion } from './access/rules.ts';
 export { keysOfSalted, scramProof } from './access/scram.ts';
 export { newPassword } from './access/secrets.ts';
 export { type StoredPrincipal, storedPrincipal } from './access/stored-principal.ts';

@@ -12,12 +12,14 @@ export type { Unrestored } from '../snapshot/restore-plan.ts';
 export type { ScheduleRow } from '../snapshot/scheduled/row.ts';
 export { SnapshotSchedule } from '../snapshot/scheduled/schedule.ts';
 export type { TableRestore, TableRestored } from '../snapshot/table-rows.ts';
+export { chooseSnapshot } from '../snapshot/topic/choose.ts';
 export {
   countSaved,
   type FoundTopic,
   keptTopics,
   newestFirst,
   type SavedCounts,
+  type SnapshotTopics,
   stableEndsOf,
 } from '../snapshot/topic/find.ts';
 export type { TopicRestore } from '../snapshot/topic/restore-row.ts';

@@ -1,10 +1,10 @@
 import type { TopicSettings } from '../adapter.ts';
 
 /** Expiry and compaction may take records from any segment. */
-const KINDS: readonly (keyof Lowered)[] = ['any', 'oldest'];
+const KINDS: readonly (keyof Lowered)[] = ['any', 'oldest', 'purge'];
 
-/** The wall times of a topic's latest changes that deleted more. They show a change that has been put back since. */
-export type Lowered = Readonly<Partial<Record<'any' | 'oldest', number>>>;
+/** The wall times of a topic's latest purge, and of changes that deleted more, which may have been put back since. */
+export type Lowered = Readonly<Partial<Record<'any' | 'oldest' | 'purge', number>>>;
 
 interface Version {
   readonly settings: TopicSettings;

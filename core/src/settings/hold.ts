@@ -109,7 +109,7 @@ export function readerHoldAnnotation(readerId: string): string {
 }
 
 /** Whether a queue reads the topic and releases each record that it has finished, which a stream does not. */
-export function isHeldByQueue(topic: Topic): boolean {
+export function isHeldByQueue(topic: Pick<Topic, 'annotations'>): boolean {
   const hold = getTopicHold(topic);
   return hold !== undefined && hold.retention === undefined;
 }

@@ -80,6 +80,8 @@ export interface InternalStorage extends Required<Storage> {
   /** For the parts of core that write chains themselves. */
   readonly environment: ShardEnvironment;
   deleteTopic(name: string, options?: DeleteOptions): Promise<void>;
+  /** Has backups keep the last snapshot before a purge, which looks like any consumption to them. */
+  notePurge(topic: Topic): Promise<void>;
   /** Also publishes the topics of this node's MQTT broker, each with the shards that its mappings ask for, or 0. */
   announce(listeners: readonly Listener[], mappedTopics?: ReadonlyMap<string, number>): Promise<void>;
   /** What a node has announced for the topic. */

@@ -546,6 +546,10 @@ class NodeStorage implements InternalStorage {
     return await layoutOf(await this.#shards.openOwn(topic), query, new Pace(this.#environment.clock));
   }
 
+  async notePurge(topic: Topic): Promise<void> {
+    await this.#changes.notePurge(topic);
+  }
+
   async acceptLosses(topicName: string): Promise<readonly { shard: number; base: number; end: number }[]> {
     const topic = this.topic(topicName);
     if (topic === undefined) throw unknownTopic(topicName);

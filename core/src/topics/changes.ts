@@ -260,6 +260,11 @@ export class TopicChanges {
     return this.#update(topic, (row) => ({ ...row, overrides: mergeOverrides(row.overrides, { annotations }) }));
   }
 
+  notePurge(topic: Topic): Promise<Topic> {
+    const purge = Math.floor(this.#environment.clock.wall());
+    return this.#update(topic, (row) => ({ ...row, lowered: { ...row.lowered, purge } }));
+  }
+
   async #update({ id, name }: Topic, change: (row: TopicRow, topic: Topic) => TopicRow | undefined): Promise<Topic> {
     for (let tries = 1; ; tries++) {
       const known = (await this.#load(name)) && this.#table.byId(id);

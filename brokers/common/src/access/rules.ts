@@ -160,7 +160,7 @@ function isDenied(rule: Rule, principal: Principal, operation: Operation, resour
 }
 
 /** A rule that denies a queue's name also denies the queue's separate topic. */
-function deniesTopic(denied: string, topic: string): boolean {
+export function deniesTopic(denied: string, topic: string): boolean {
   const queue = queueOfSeparateTopic(topic);
   return matchesName(denied, topic) || (queue !== undefined && deniesQueue(denied, queue));
 }

@@ -15,7 +15,7 @@ import { pinsOn, rowsPastRetention } from './pinned.ts';
 /** Maximum rows changed per commit. */
 const MAX_ROWS = 100;
 /** After this many trims with no longer pause, a shard is trimmed by an application, and not by mistake. */
-const ROUTINE = { count: 3, pauseMs: 6 * 3_600_000 };
+export const ROUTINE: Readonly<Record<'count' | 'pauseMs', number>> = { count: 3, pauseMs: 6 * 3_600_000 };
 
 /** Advances the log start to `before`, never backwards. Whole segments below it are deleted after the grace period. */
 export async function trimTo(log: LogView, before: number): Promise<number> {

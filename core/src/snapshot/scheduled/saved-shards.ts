@@ -5,12 +5,14 @@ import { settlesWithin } from '../../runtime/async/timeout.ts';
 import { errorMessage } from '../../runtime/error-message.ts';
 import { isStorageError, StorageError } from '../../runtime/errors.ts';
 import { instancesOf } from '../../settings/tiers.ts';
+import { ROUTINE } from '../../shard/upkeep/retention.ts';
 import type { ShardEnd } from '../../storage/snapshot-pause.ts';
 import { type Cut, isDisturbed, shardKey, snapshotDisturbedError } from '../cut.ts';
 import { fileOf, type SnapshotFolder } from '../folder.ts';
 import type { BlobRef, SavedSegment, SavedShard, SavedTopic } from '../format.ts';
 import { forEachConcurrently } from '../jobs.ts';
 import { indexesOf, isCompacted, type LiveCluster } from '../live-topics.ts';
+import { shouldRemain } from '../removed-early.ts';
 import { type Extent, saveShard } from '../save-shard.ts';
 import { isAlwaysCopied } from './left-out.ts';
 import type { PackWriter } from './packs.ts';
@@ -39,6 +41,8 @@ export interface ShardCopy {
   /** It may have been trimmed by mistake since the last finished snapshot. */
   isTrimmed?: boolean;
   trimmedAt?: number | undefined;
+  /** The wall time at which it last lacked records for no known reason. */
+  removedAt?: number;
 }
 
 export interface CopyOptions extends LiveCluster {
@@ -133,7 +137,7 @@ export class ShardCopier {
     const put = (bytes: Uint8Array): Promise<BlobRef> =>
       writer.put(bytes).catch((cause: unknown) => Promise.reject(new StoreFailure('the store failed', { cause })));
     const mayLeaveOut = !isAlwaysCopied(topic);
-    copy.isTrimmed ||= logStart > copy.bounds.logStart && (found.trims?.unusual ?? 0) > copy.savedAt - MAX_SKEW_MS;
+    if (logStart > copy.bounds.logStart && this.#mayBeMistake(topic, copy, found)) copy.isTrimmed = true;
     copy.trimmedAt = found.trims?.last;
     const copied = (segments: readonly SavedSegment[]): void => {
       const reached = segments.at(-1)?.end ?? 0;
@@ -163,6 +167,17 @@ export class ShardCopier {
     // its consumer may not have processed those records at the cut
     if (!mayLeaveOut && (await this.#inTime(() => storage.shard(topic, index).offsets())).logStart > logStart)
       throw snapshotDisturbedError('records were deleted before they were copied');
+  }
+
+  /** Judges an advance of the log start. One that keeps recurring is routine, such as the eviction from memory. */
+  #mayBeMistake(topic: Topic, copy: ShardCopy, { logStart, trims }: ShardEnd): boolean {
+    const [since, now] = [copy.savedAt - MAX_SKEW_MS, this.#options.clock.wall()];
+    if (trims !== undefined && trims.last > since) return trims.unusual > since;
+    const known = { ...topic, overrides: topic };
+    if (!copy.segments.some((one) => one.end <= logStart && shouldRemain(known, one, now))) return false;
+    const isRoutine = now - (copy.removedAt ?? 0) < ROUTINE.pauseMs;
+    copy.removedAt = now;
+    return !isRoutine;
   }
 
   #isSaved({ topic, copy }: Job, found: ShardEnd | undefined): boolean {

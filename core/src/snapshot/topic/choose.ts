@@ -10,7 +10,8 @@ import { deletesMore } from '../../settings/deletes-more.ts';
 import type { TopicPolicy } from '../../settings/policy.ts';
 import { hasAllOf, originalOf } from '../../topics/restored-start.ts';
 import { topicCodec, topicKey, topicOf } from '../../topics/table.ts';
-import type { SavedTopic } from '../format.ts';
+import type { SavedSegment, SavedTopic } from '../format.ts';
+import { shouldRemain } from '../removed-early.ts';
 import { countSaved, type FoundTopic, type SnapshotTopics } from './find.ts';
 
 const MAX_CHOICES = 4;
@@ -25,6 +26,24 @@ export interface Choice extends FoundTopic {
   readonly lost: number;
   /** How many restores have followed it. */
   readonly restores: number;
+  /** By shard: where its lost records end, if they are the oldest. */
+  readonly below?: readonly number[] | undefined;
+}
+
+export interface ChoiceRequest {
+  readonly name: string;
+  readonly at?: number | undefined;
+  readonly live?: Version | undefined;
+  /** Wall time. */
+  readonly now: number;
+  /** See `keptTopics`. */
+  readonly kept: ReadonlySet<string>;
+}
+
+interface Loss {
+  readonly label: string;
+  /** Which records may have gone: those below the log start, or those of these segments. */
+  readonly takes: 'oldest' | ((segment: SavedSegment) => boolean);
 }
 
 type Version = Pick<SavedTopic, 'id' | 'settings' | 'overrides' | 'lowered' | 'trimmedAt'> & {
@@ -48,13 +67,11 @@ export async function liveVersion(meta: Meta, policy: TopicPolicy, name: string)
 
 /** With a time, the only choice is the newest snapshot that has the name. */
 export async function chooseSnapshot(
-  snapshots: AsyncIterable<SnapshotTopics>,
-  name: string,
-  at: number | undefined,
-  live: Version | undefined,
+  snapshots: AsyncIterable<SnapshotTopics> | Iterable<SnapshotTopics>,
+  { name, at, live, now, kept }: ChoiceRequest,
 ): Promise<[Choice, ...Choice[]]> {
   const choices: Choice[] = [];
-  let [newer, latest, restores] = [live, live, 0];
+  let [newer, newerAt, latest, restores] = [live, now, live, 0];
   for await (const snapshot of snapshots) {
     const { folder, manifest } = snapshot;
     const saved = snapshot.topics.find((one) => one.name === name);
@@ -64,46 +81,72 @@ export async function chooseSnapshot(
     if (choices.length >= MAX_CHOICES && manifest.takenAt < takenAt - INCIDENT_MS) break;
     if (saved.id !== newer?.id) latest = saved;
     if (newer && originalOf(newer.overrides)?.id === saved.id) restores++;
-    const [loss, takes] = lossBetween(saved, newer, manifest.takenAt) ?? [];
+    const { label: cause, takes } = (await lossBetween({ ...snapshot, saved }, newer, newerAt, now)) ?? {};
     const below = takes === 'oldest' ? latest?.shards.map(({ logStart }) => logStart) : undefined;
-    const lost = loss ? (await countSaved(folder, saved, true, below)).records : 0;
-    const isManual = [snapshot, ...choices].findLastIndex((one) => one.manifest.scheduled === undefined) === 0;
-    const label = (lost > 0 && loss) || (choices.length === 0 ? NEWEST : isManual && 'a manual one');
-    if (label) choices.push({ ...snapshot, saved, label, lost, restores });
+    const lostTo = (one: SavedSegment): number =>
+      takes === 'oldest' ? (below?.[one.shard] ?? 0) : takes?.(one) ? one.end : 0;
+    const lost = takes ? (await countSaved(folder, saved, kept.has(saved.id), lostTo)).records : 0;
+    const label = (lost > 0 && cause) || otherLabel({ ...snapshot, saved }, choices);
+    if (label) choices.push({ ...snapshot, saved, label, lost, restores, below });
     // manual snapshots do not record trims
     const trimmedAt = saved.id === newer?.id && (newer.trimmedAt ?? 0) < manifest.takenAt ? newer.trimmedAt : 0;
-    newer = { ...saved, trimmedAt: saved.trimmedAt ?? trimmedAt ?? 0 };
+    [newer, newerAt] = [{ ...saved, trimmedAt: saved.trimmedAt ?? trimmedAt ?? 0 }, manifest.takenAt];
   }
-  const first = largestLoss(choices.filter(({ lost }) => lost > 0)) ?? choices[0];
-  if (first !== undefined) return [first, ...choices.filter((one) => one !== first).slice(0, MAX_CHOICES - 1)];
+  const [newest, ...older] = choices;
+  if (newest !== undefined) {
+    const first = largestLoss(choices.filter(({ lost }) => lost > 0)) ?? newest;
+    const others = [newest, ...older.sort((a, b) => b.lost - a.lost)].filter((one) => one !== first);
+    return [first, ...others.slice(0, MAX_CHOICES - 1)];
+  }
   const when = at === undefined ? '' : ` up to ${new Date(at).toISOString()}`;
   throw new RobustError('SNAPSHOT_UNKNOWN', `no snapshot${when} has the topic ${name}`, {
     hint: 'Check the name. `robust-server snapshot ls` lists the snapshots',
   });
 }
 
-/** @returns a label for the older snapshot, and which of its records may have gone */
-function lossBetween(
-  older: SavedTopic,
+async function lossBetween(
+  { folder, manifest, saved: older }: FoundTopic,
   newer: Version | undefined,
-  takenAt: number,
-): [string, 'any' | 'oldest'] | undefined {
-  if (newer === undefined) return [NEWEST, 'any'];
+  newerAt: number,
+  now: number,
+): Promise<Loss | undefined> {
+  const all = (): boolean => true;
+  if (newer === undefined) return { label: NEWEST, takes: all };
   if (older.id !== newer.id)
     return hasAllOf(originalOf(newer.overrides), older)
       ? undefined
-      : ['before it was deleted and created again', 'any'];
-  const takes = deletesMore(older, newer);
-  if (takes) return ['before its settings deleted more', takes];
-  const isTrimmed = (newer.trimmedAt ?? 0) > Math.max(older.trimmedAt ?? 0, takenAt - 1);
-  return isTrimmed ? ['before records were deleted', 'oldest'] : undefined;
+      : { label: 'before it was deleted and created again', takes: all };
+  const [kind, label] = [deletesMore(older, newer), 'before its settings deleted more'];
+  if (kind === 'any') {
+    const { cleanup, messageTtlMs: ttlMs = -1 } = newer.settings;
+    const isExpiry = cleanup === older.settings.cleanup && ttlMs >= 0 && ttlMs !== older.settings.messageTtlMs;
+    return { label, takes: isExpiry ? ({ appendedAt }) => appendedAt + ttlMs < now : all };
+  }
+  if (kind !== undefined) return { label: kind === 'purge' ? 'before its queue was purged' : label, takes: 'oldest' };
+  const trimmed: Loss = { label: 'before records were deleted', takes: 'oldest' };
+  if ((newer.trimmedAt ?? 0) > Math.max(older.trimmedAt ?? 0, manifest.takenAt - 1)) return trimmed;
+  if (older.shards.every(({ logStart }, shard) => logStart >= (newer.shards[shard]?.logStart ?? 0))) return undefined;
+  const removedTo = (one: SavedSegment): number =>
+    shouldRemain(older, one, newerAt) ? (newer.shards[one.shard]?.logStart ?? 0) : 0;
+  return (await countSaved(folder, older, true, removedTo)).records > 0 ? trimmed : undefined;
 }
 
-/** The latest loss, unless an earlier one of the same incident was more than twice as large. */
+/** Why a snapshot that no loss follows is worth naming, if it is. */
+function otherLabel(found: FoundTopic, newer: readonly Choice[]): string | undefined {
+  if (newer.length === 0) return NEWEST;
+  const isFirst = (holds: (one: FoundTopic) => boolean): boolean => holds(found) && !newer.some(holds);
+  if (isFirst(({ saved }) => saved.shards.some(({ logStart, end }) => end > logStart))) return 'the last with records';
+  return isFirst(({ manifest }) => manifest.scheduled === undefined) ? 'a manual one' : undefined;
+}
+
+/** The largest loss of the latest incident, if it includes the latest loss or is more than twice as large. */
 function largestLoss([latest, ...earlier]: readonly Choice[]): Choice | undefined {
   if (latest === undefined) return undefined;
-  const since = latest.manifest.takenAt - INCIDENT_MS;
+  const { below, saved, manifest, restores, lost } = latest;
+  const includesLatest = (one: Choice): boolean =>
+    one.saved.id === saved.id && below?.every((end, shard) => (one.saved.shards[shard]?.end ?? 0) >= end) === true;
   return earlier
-    .filter(({ manifest, restores }) => manifest.takenAt >= since && restores === latest.restores)
-    .reduce((chosen, one) => (one.lost > 2 * chosen.lost ? one : chosen), latest);
+    .filter((one) => one.manifest.takenAt >= manifest.takenAt - INCIDENT_MS && one.restores === restores)
+    .filter((one) => one.lost > 2 * lost || includesLatest(one))
+    .reduce((chosen, one) => (one.lost > chosen.lost ? one : chosen), latest);
 }

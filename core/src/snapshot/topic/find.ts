@@ -9,7 +9,7 @@ import { RobustError } from '../../runtime/errors.ts';
 import { deletingKey } from '../../topics/table.ts';
 import { isUnreadable } from '../catalog.ts';
 import { SnapshotFolder } from '../folder.ts';
-import { type SavedTopic, SCHEDULED_NAME, type SnapshotManifest, timeOfName } from '../format.ts';
+import { type SavedSegment, type SavedTopic, SCHEDULED_NAME, type SnapshotManifest, timeOfName } from '../format.ts';
 import { readOrigin } from '../origin-row.ts';
 
 export interface SnapshotTopics {
@@ -61,20 +61,20 @@ export async function keptTopics(meta: Meta, now: number): Promise<Set<string>> 
 
 /**
  * Counts the offsets that a restore may bring back, and those that were left to a store which keeps none of them.
- * @param below by shard, where the count ends
+ * @param upTo where the count ends in a segment
  */
 export async function countSaved(
   folder: SnapshotFolder,
   saved: SavedTopic,
   isKept: boolean,
-  below: readonly number[] = [],
+  upTo = (segment: SavedSegment): number => segment.end,
 ): Promise<SavedCounts> {
   const counts = { records: 0, goneRecords: 0 };
   for (const [shard, segments] of (await folder.segments(saved).catch(skip)) ?? [])
-    for (const { base, end, archived } of segments.filter(({ lost }) => !lost))
-      counts[archived && !isKept ? 'goneRecords' : 'records'] += Math.max(
+    for (const one of segments.filter(({ lost }) => !lost))
+      counts[one.archived && !isKept ? 'goneRecords' : 'records'] += Math.max(
         0,
-        Math.min(end, below[shard] ?? end) - Math.max(base, saved.shards[shard]?.logStart ?? 0),
+        Math.min(one.end, upTo(one)) - Math.max(one.base, saved.shards[shard]?.logStart ?? 0),
       );
   return counts;
 }

@@ -23,7 +23,7 @@ import { indexesOf } from '../live-topics.ts';
 import type { ShardPlan } from '../restore-plan.ts';
 import { withPin } from '../scheduled/pins.ts';
 import { chooseSnapshot, liveVersion, NEWEST } from './choose.ts';
-import { type FoundTopic, newestFirst } from './find.ts';
+import { type FoundTopic, keptTopics, newestFirst } from './find.ts';
 import { reportOn } from './report.ts';
 import { endedKey, RESTORES, RestoreRow, type TopicRestore } from './restore-row.ts';
 import { restoredRow } from './restored-row.ts';
@@ -68,14 +68,16 @@ export class TopicRestores {
   /** Repeating the request returns the running restore. @throws SNAPSHOT_UNKNOWN, TOPIC_EXISTS, and as `createTopic` */
   async start({ topic, as: name = topic, at, isDryRun }: RestoreRequest): Promise<TopicRestore> {
     const { storage, withStore, restoreState, mayRun } = this.#options;
-    const { random, nodeId } = this.#environment;
+    const { meta, clock, random, nodeId } = this.#environment;
     if (isInternal(topic)) throw new StorageError('TOPIC_INVALID', `brokers keep their state in ${topic}`);
     const known = await this.status(name);
     if (known?.state === 'running' && known.from.name === topic && !isDryRun) return known;
     const planned = await withStore(async (store): Promise<TopicRestore> => {
       const snapshots = newestFirst(store, { ...this.#environment, cluster: this.#options.cluster }, at);
-      const live = await liveVersion(this.#environment.meta, storage.policy, topic);
-      const [found, ...others] = await chooseSnapshot(snapshots, topic, at, live);
+      const live = await liveVersion(meta, storage.policy, topic);
+      const now = clock.wall();
+      const kept = at === undefined ? await keptTopics(meta, now) : new Set<string>();
+      const [found, ...others] = await chooseSnapshot(snapshots, { name: topic, at, live, now, kept });
       const { saved, manifest } = found;
       const more = others.map(({ label, lost, manifest }) => {
         const count = lost > 0 ? ` (${lost} lost record${lost === 1 ? '' : 's'})` : '';

@@ -26,7 +26,23 @@ const grow = [write(MORE), snapshot];
 const [lower, putBack] = [alter({ retention: { ms: 30 } }), alter({ retention: { ms: 7 * DAY } })];
 const compact = [alter({ cleanup: 'compact', minDirtyRatio: 0 }), write(['first', 'last']), snapshot];
 
+/** As a node of the last release leaves it, or a retention that a configuration file has lowered and put back. */
+const unmark = ({ clock, cluster }) =>
+  clock.run(cluster.shard('orders', 0).shard.log.store.commit({ head: { trims: undefined } }));
+/** What the Admin API and the queue do. */
+const purge = [
+  ({ clock, storage }) => clock.run(storage().notePurge(storage().topic('orders'))),
+  snapshot,
+  trim(8),
+  unmark,
+];
+
 const SEQUENCES = {
+  'a removal that left no mark': [[...grow, trim(8), unmark], ALL],
+  'a purge': [[alter({ retention: { bytes: 2 ** 30 } }), snapshot, ...grow, ...purge], ALL],
+  'two trims of the same size': [[...grow, trim(4), snapshot, trim(8)], ALL],
+  'a trim in many steps': [[...grow, ...[1, 2, 3, 4, 5, 6, 7].flatMap((to) => [trim(to), snapshot]), trim(8)], ALL],
+  'a trim, and a harmless expiry': [[...grow, trim(3), snapshot, alter({ messageTtlMs: 365 * DAY })], ALL],
   'a retention that is put back before the next snapshot': [[...grow, lower, expire, putBack], ALL],
   'a size limit that is put back before the next snapshot': [
     [...grow, alter({ retention: { bytes: 1 } }), expire, alter({ retention: { bytes: -1 } })],
@@ -68,6 +84,13 @@ test('a restore says why it takes an older snapshot, and what the others have', 
   const { notes } = await world.backup.restoreTopic('orders');
   expect(notes.join('\n')).toMatch(/^This is the last snapshot before it was deleted and created again\./);
   expect(notes.join('\n')).toContain('Another snapshot, the newest (1 lost record): robust-server topic restore');
+});
+
+test('a topic whose records were erased is not preferred to its successor', async () => {
+  const world = await backedUp({ ...ON_BUCKET, segment: { bytes: 1024 } });
+  const erase = () => world.clock.run(world.storage().deleteTopic('orders', { erase: true }));
+  for (const step of [erase, create, write(['new']), snapshot, remove, restore]) await step(world);
+  expect(await keysOf(world, 'orders')).toEqual(['new']);
 });
 
 test('repeating a finished restore says so, also after the next snapshot', async () => {

@@ -2,7 +2,7 @@
 import { readAll } from '../../../../core/test/storage/harness.ts';
 import { retained } from './checks.ts';
 import { valueFor } from './ledger.ts';
-import { DAY, HOUR } from './skipping-clock.ts';
+import { DAY, HOUR, MINUTE } from './skipping-clock.ts';
 
 const MAX_DELAY_MS = 5 * DAY;
 /** A trim this soon after another is routine, and its snapshot is thinned out like any other. */
@@ -38,9 +38,9 @@ export class Undo {
   async step(): Promise<void> {
     const { cluster, faults } = this.#world;
     const now = cluster.clock.monotonic();
-    // an engine that was opened during an outage needs a few seconds to notice its end
-    const isCalm = faults.isCalm && faults.outageMsSince(now - HOUR / 2) === 0;
-    const due = this.#pending.filter(({ dueAt }) => isCalm && dueAt <= now);
+    const due = this.#pending.filter(({ dueAt }) => faults.isCalm && dueAt <= now);
+    // an engine that was opened during an outage needs a few timers to notice its end, and a skip fires only one
+    if (due.length > 0 && faults.outageMsSince(now - 6 * HOUR) > 0) await cluster.clock.advance(MINUTE);
     this.#pending = this.#pending.filter((one) => !due.includes(one));
     for (const mistake of due.filter(({ hasEffect }) => hasEffect()))
       await this.#restore(mistake).catch((error) => this.violations.push(`undo: ${mistake.name}: ${error.stack}`));

@@ -163,6 +163,8 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
       allowAction(request, row, 'purge');
       const effects = await purgeEffects(context, row);
       if (request.body.validateOnly) return { purged: row.ready, effects };
+      const topic = context.storage().topic(row.topics[0] ?? '');
+      if (topic && (effects.backup ?? 'no') !== 'no') await context.storage().notePurge(topic);
       const question = { queue: keyOf(row), topics: row.topics };
       const purged = await context.reports.one(row.node, purgeQueue, question, ACTION_TIMEOUT_MS);
       all.clear();

@@ -70,7 +70,15 @@ export async function effectsOf(
           const all = (await shard.segments()).filter(
             ({ state, end = Infinity }) => (state === 'SEALED' || state === 'OPEN') && end > offsets.logStart,
           );
-          return purged ? newestIn(offsets, all, purged) : lossIn(offsets, all, topic.settings, after, clock.wall());
+          // a queue does not report where its ready messages are, so they are taken to be the newest
+          if (purged) return between(offsets, all, offsets.committed - purged, offsets.committed);
+          // the expiry is judged apart, because it goes by the records' own timestamps
+          const { messageTtlMs: ttlMs = -1 } = after ?? {};
+          const before = after ? { ...topic.settings, messageTtlMs: ttlMs } : topic.settings;
+          const loss = lossIn(offsets, all, before, after, clock.wall());
+          if (!after || !deletesMore(topic, { settings: before })) return loss;
+          const kept = await shard.offsetForTimestamp(Math.max(0, Math.floor(clock.wall() + SOON_MS - ttlMs)));
+          return between(offsets, all, 0, Math.max(loss.end, kept?.offset ?? offsets.committed));
         },
         SHARDS_AT_ONCE,
       ),
@@ -151,11 +159,11 @@ function lossIn(
   return { offsets, end, bytes };
 }
 
-/** A queue does not report where its ready messages are, so they are taken to be the newest, and of average size. */
-function newestIn(offsets: ShardOffsets, segments: readonly SegmentInfo[], count: number): Loss {
-  const [end, logStart] = [offsets.committed, Math.max(offsets.logStart, offsets.committed - count)];
-  const bytesOf = ({ base, end: to = end, bytes }: SegmentInfo): number =>
-    (bytes * Math.max(0, to - Math.max(base, logStart))) / Math.max(1, to - base);
+/** Takes the records to be of their segment's average size. */
+function between(offsets: ShardOffsets, segments: readonly SegmentInfo[], from: number, end: number): Loss {
+  const logStart = Math.max(offsets.logStart, from);
+  const bytesOf = ({ base, end: to = offsets.committed, bytes }: SegmentInfo): number =>
+    (bytes * Math.max(0, Math.min(to, end) - Math.max(base, logStart))) / Math.max(1, to - base);
   return { offsets: { ...offsets, logStart }, end, bytes: segments.reduce((sum, one) => sum + bytesOf(one), 0) };
 }
 

@@ -1,6 +1,6 @@
-/** Restores a topic's schemas, and the positions of its Kafka groups. */
+/** Restores a topic's deny rules and schemas, and the positions of its Kafka groups. */
 import { Schemas } from '@robustmq/broker-common';
-import { internalRegistry, restoreSchemas } from '@robustmq/broker-common/internal';
+import { deniesTopic, internalRegistry, restoreSchemas } from '@robustmq/broker-common/internal';
 import { isPositionIn, restorePositions } from '@robustmq/broker-kafka/internal/mirror';
 import { isStorageError, type Topic } from '@robustmq/core';
 import { type FoundTopic, savedRecords, savedRows } from '@robustmq/core/internal/snapshot';
@@ -16,9 +16,16 @@ export async function restoreState(
   to: Topic,
   isDryRun: boolean,
 ): Promise<string[]> {
-  const { clock, services } = context;
+  const { access, clock, services } = context;
   const { saved } = from;
   const notes: string[] = [];
+  // rules apply by name, so another name would open the records to users who are denied them
+  const denials = [...access.rules()].filter(
+    ({ effect, resource, name }) =>
+      effect === 'deny' && resource === 'topic' && deniesTopic(name, saved.name) && !deniesTopic(name, to.name),
+  );
+  for (const rule of isDryRun ? [] : denials) await access.addRule({ ...rule, name: to.name });
+  if (denials.length > 0) notes.push(`With ${pluralize(denials.length, 'deny rule')} of ${saved.name}.`);
   const rows = await savedRows(from, 'schema/');
   const registry = rows.size > 0 && internalRegistry(await services.get(Schemas).registry());
   const subjects = registry ? await restoreSchemas(registry, rows, { ...saved, internal: false }, isDryRun) : [];

@@ -1,8 +1,8 @@
-import { TEMPORARY_ANNOTATION, withSharing } from '@robustmq/broker-common/internal';
+import { withSharing } from '@robustmq/broker-common/internal';
 import { hasRole, RobustError, type TopicOverrides } from '@robustmq/core';
 import { topicOverrides } from '@robustmq/core/config';
-import { hasAllOf, isInternal, KeptSegments, originalOf, servicesOf } from '@robustmq/core/internal';
-import type { SavedCounts, TopicRestore, TopicRestores } from '@robustmq/core/internal/snapshot';
+import { KeptSegments, servicesOf } from '@robustmq/core/internal';
+import type { TopicRestore, TopicRestores } from '@robustmq/core/internal/snapshot';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
@@ -17,6 +17,7 @@ import { parseTime } from '../records/reset-target.ts';
 import { NodeSnapshots } from '../snapshots/node-snapshots.ts';
 import type { TopicExtension } from '../topics/topic-extension.ts';
 import { findTopic } from '../topics/topic-routes.ts';
+import type { DeletedTopicJson } from './deleted-topics.ts';
 import { effectsOf, keptEffects } from './effects.ts';
 
 const NAME = { type: 'string', minLength: 1, maxLength: 249 };
@@ -31,14 +32,6 @@ const EFFECTS = objectSchema([], {
   erase: { type: 'boolean' },
 });
 const MAX_DELETED = 100;
-
-export interface DeletedTopicJson extends SavedCounts {
-  readonly name: string;
-  /** The time of the newest snapshot that has it. */
-  readonly at: string;
-  /** Another topic has its name now. */
-  readonly isReplaced: boolean;
-}
 
 export const feature: NodeFeature = (app, context, parts) => {
   const stopping = new AbortController();
@@ -143,29 +136,8 @@ function previewRoutes(app: FastifyInstance, context: AdminContext): void {
     }),
     async (request, reply): Promise<{ topics: DeletedTopicJson[] }> => {
       allow(request, 'alter');
-      const [storage, snapshots] = [context.storage(), context.services.get(NodeSnapshots)];
-      const { countSaved, keptTopics, newestFirst } = await import('@robustmq/core/internal/snapshot');
-      const found: DeletedTopicJson[] = [];
-      const seen = new Set([...storage.topics()].map(({ id }) => id));
-      const originals = [...storage.topics()].flatMap((topic) => originalOf(topic) ?? []);
-      const kept = await keptTopics(storage.environment.meta, context.clock.wall());
-      const source = { ...storage.environment, cluster: snapshots.cluster };
-      await snapshots.withStore(clientGoneSignal(reply, context.clock), async (store) => {
-        for await (const { folder, manifest, topics } of newestFirst(store, source))
-          for (const saved of topics) {
-            const { id, name, overrides } = saved;
-            if (seen.has(id) || overrides.annotations?.[TEMPORARY_ANNOTATION] || isInternal(name)) continue;
-            seen.add(id);
-            const isRestored = originals.some((original) => hasAllOf(original, saved));
-            originals.push(...[originalOf(overrides) ?? []].flat());
-            if (isRestored) continue;
-            const counts = await countSaved(folder, saved, kept.has(id));
-            const at = new Date(manifest.takenAt).toISOString();
-            found.push({ name, at, isReplaced: storage.topic(name) !== undefined, ...counts });
-            if (found.length >= MAX_DELETED) return;
-          }
-      });
-      return { topics: found };
+      const { deletedTopics } = await import('./deleted-topics.ts');
+      return { topics: await deletedTopics(context, MAX_DELETED, clientGoneSignal(reply, context.clock)) };
     },
   );
 }

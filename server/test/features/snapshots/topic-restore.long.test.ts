@@ -164,6 +164,57 @@ test('a deleted topic is listed until a restore has all its records', async () =
   expect((await api(node, 'POST /api/v1/topic-restores', { topic: 'unknown' })).status).toBe(404);
 });
 
+test('with manual snapshots only, the command and the dashboard take the one from before a trim', async () => {
+  const site = await Site.open();
+  const node = await site.start();
+  await run(node, 'topic create orders');
+  await append(node, 'orders', ['a', 'b', 'c']);
+  await site.create(node, 'full');
+  await node.storage.shard(node.storage.topic('orders'), 0).trim(3);
+  await site.create(node, 'empty');
+  await run(node, 'topic delete orders');
+  const [{ at, records }] = (await api(node, 'GET /api/v1/deleted-topics')).body.topics;
+  expect(records).toBe(3);
+  await run(node, `topic restore orders --at ${at} --as listed`);
+  await run(node, 'topic restore orders');
+  expect([await recordsOf(node, 'listed'), await recordsOf(node, 'orders')]).toEqual([RECORDS, RECORDS]);
+});
+
+test('a restore of an empty topic names the last snapshot that has records', async () => {
+  const site = await Site.open();
+  const node = await site.start();
+  await run(node, 'topic create orders --retention 1s');
+  await append(node, 'orders', ['a']);
+  await site.create(node, 'full');
+  await node.storage.shard(node.storage.topic('orders'), 0).trim(1);
+  await site.create(node, 'empty');
+  await run(node, 'topic delete orders');
+  expect(await run(node, 'topic restore orders --dry-run')).toContain('Another snapshot, the last with records');
+});
+
+test('a copy under another name is denied to those who were denied the original', async () => {
+  const { node } = await backedUp();
+  for (const rule of ['deny reader read topic orders', 'deny other read topic ord*', 'allow third read topic orders'])
+    await run(node, `acl add ${rule}`);
+  const rulesOn = async (name) => (await run(node, 'acl ls')).split('\n').filter((line) => line.includes(name));
+  expect(await run(node, 'topic restore orders --as orders-before --dry-run')).toContain('With 1 deny rule of orders');
+  expect(await rulesOn('orders-before')).toEqual([]);
+  await run(node, 'topic restore orders --as orders-before');
+  expect(await rulesOn('orders-before')).toEqual([expect.stringMatching(/^deny +reader +\* +read /)]);
+  await run(node, 'topic restore orders --as copy');
+  expect(await rulesOn('copy')).toHaveLength(2);
+});
+
+test('an expiry counts only the records that are older than it', async () => {
+  const site = await Site.open();
+  const node = await site.start();
+  await run(node, 'topic create orders');
+  const records = [3, 1, 0].map((days) => ({ timestamp: Date.now() - days * 86_400_000, key: null, value: null }));
+  await node.storage.shard(node.storage.topic('orders'), 0).append([encodeBatch(records)]);
+  expect(await run(node, 'topic alter orders --message-ttl 365d --dry-run')).toContain('No stored record goes now.');
+  expect(await run(node, 'topic alter orders --message-ttl 2d --dry-run')).toContain('deletes up to 1 record ');
+});
+
 test('a deletion does not promise the records of a transaction that was open at the snapshot', async () => {
   const site = await Site.open();
   const node = await site.start();
