@@ -99,7 +99,7 @@ export class NodeSnapshots {
 
   /**
    * From now on, records leave an archive only when a snapshot has them.
-   * @param signal ends the schedule. An interrupted snapshot does no harm, so nothing waits for it.
+   * @param signal ends the schedule. An interrupted snapshot does no harm.
    */
   async prepareSchedule(signal: AbortSignal, leases: StoreLeases): Promise<void> {
     const { config, node, nodes, random } = this.#options;

@@ -1,5 +1,5 @@
 import { RobustError } from '@robustmq/core';
-import { errorToJson, FirstCluster, readOrigin, StoreLeases, servicesOf } from '@robustmq/core/internal';
+import { errorToJson, FirstCluster, readOrigin, StoreLeases, servicesOf, settlesWithin } from '@robustmq/core/internal';
 import type { SnapshotManifest, TakeProgress } from '@robustmq/core/snapshot';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
@@ -34,9 +34,12 @@ export type SnapshotLine =
   | { readonly error: ErrorBody };
 
 const PROGRESS_MS = 200;
+/** Enough for a file that is being written. A store that hangs must not delay a stop for longer. */
+const STOP_WAIT_MS = 1000;
 
 export const feature: NodeFeature = (app, context, parts) => {
   snapshotRoutes(app, context);
+  let running: Promise<void> | undefined;
   parts.featureSteps.push({
     async prepare({ common, storage, node, engines: { instances } }) {
       servicesOf(storage).set(FirstCluster, new FirstCluster(await readOrigin(common.meta)));
@@ -46,7 +49,10 @@ export const feature: NodeFeature = (app, context, parts) => {
       monitorBackup(context, config.snapshots);
       if (parts.config.snapshots?.every === undefined) return;
       const stopping = new AbortController();
-      parts.shutdown.addStorageClient('scheduled snapshots', async () => stopping.abort());
+      parts.shutdown.addStorageClient('scheduled snapshots', async () => {
+        stopping.abort();
+        if (running) await settlesWithin(context.clock, STOP_WAIT_MS, running);
+      });
       const leases = parts.services.get(StoreLeases);
       // the snapshots of a copy would pass for those of the original
       leases.onLateRefusal(() => stopping.abort());
@@ -54,7 +60,9 @@ export const feature: NodeFeature = (app, context, parts) => {
         .get(NodeSnapshots)
         .prepareSchedule(AbortSignal.any([stopping.signal, context.signal]), leases);
     },
-    start: async () => void parts.services.get(NodeSnapshots).schedule?.run(),
+    async start() {
+      running = parts.services.get(NodeSnapshots).schedule?.run();
+    },
   });
 };
 
