@@ -2,22 +2,25 @@
 import type { Topic } from '../adapter.ts';
 import { isHeldByQueue } from '../settings/hold.ts';
 import { isInternal } from '../settings/internal.ts';
-import type { SavedSegment, SavedTopic } from './format.ts';
-
-/** Stored annotations contain no null. */
-type Stored = Pick<Topic, 'annotations'>;
+import type { SavedSegment } from './format.ts';
 
 /** Covers the difference between the nodes' clocks. */
 const MARGIN_MS = 60_000;
 
-/** Whether a saved segment should still have had its records at the wall time `at`, as far as a snapshot can tell. */
-export function shouldRemain(
-  { name, settings, overrides, mirror }: Pick<SavedTopic, 'name' | 'settings' | 'overrides'> & { mirror?: unknown },
-  { appendedAt, lost }: SavedSegment,
-  at: number,
+/** Whether only the retention time removes records of the topic in normal operation, apart from eviction. */
+export function onlyExpires(
+  topic: Pick<Topic, 'name' | 'settings' | 'annotations'> & { readonly mirror?: unknown },
 ): boolean {
-  const { retention, cleanup, messageTtlMs = -1 } = settings;
-  const isRemovedOtherwise = retention.bytes >= 0 || cleanup !== 'delete' || messageTtlMs >= 0 || mirror !== undefined;
-  if (lost || isRemovedOtherwise || isInternal(name) || isHeldByQueue(overrides as Stored)) return false;
-  return retention.ms < 0 || appendedAt + retention.ms > at + MARGIN_MS;
+  const { retention, cleanup, messageTtlMs = -1 } = topic.settings;
+  const hasOtherLimit = retention.bytes >= 0 || cleanup !== 'delete' || messageTtlMs >= 0;
+  return !(hasOtherLimit || topic.mirror !== undefined || isInternal(topic.name) || isHeldByQueue(topic));
+}
+
+/** Whether `logStart` has certainly passed records of the segment that the retention keeps at the wall time `at`. */
+export function isRemovedEarly(segment: SavedSegment, logStart: number, retentionMs: number, at: number): boolean {
+  const { base, end, lost, archived, appendedAt } = segment;
+  if (lost || logStart <= base) return false;
+  if (retentionMs < 0) return true;
+  // an archived range consists of many segments, and has the time of the newest
+  return (!archived || logStart >= end) && appendedAt + retentionMs > at + MARGIN_MS;
 }

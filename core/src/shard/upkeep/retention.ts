@@ -33,7 +33,7 @@ export async function trimTo(log: LogView, before: number): Promise<number> {
   const [last, earlier] = [Math.floor(log.environment.clock.wall()), log.store.head.trims];
   const count = earlier && last - earlier.last < ROUTINE.pauseMs ? earlier.count + 1 : 1;
   const trims = { last, count, unusual: earlier && count > ROUTINE.count ? earlier.unusual : last };
-  const head = log.topic.internal || isHeldByQueue(log.topic) ? {} : { trims };
+  const head = log.topic.internal || log.origin.isCopy || isHeldByQueue(log.topic) ? {} : { trims };
   const gone = log.rows.filter((row) => row.end <= before);
   for (let at = 0; at < gone.length || at === 0; at += MAX_ROWS) {
     const piece = gone.slice(at, at + MAX_ROWS);

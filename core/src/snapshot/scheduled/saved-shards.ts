@@ -12,7 +12,7 @@ import { fileOf, type SnapshotFolder } from '../folder.ts';
 import type { BlobRef, SavedSegment, SavedShard, SavedTopic } from '../format.ts';
 import { forEachConcurrently } from '../jobs.ts';
 import { indexesOf, isCompacted, type LiveCluster } from '../live-topics.ts';
-import { shouldRemain } from '../removed-early.ts';
+import { isRemovedEarly, onlyExpires } from '../removed-early.ts';
 import { type Extent, saveShard } from '../save-shard.ts';
 import { isAlwaysCopied } from './left-out.ts';
 import type { PackWriter } from './packs.ts';
@@ -173,8 +173,8 @@ export class ShardCopier {
   #mayBeMistake(topic: Topic, copy: ShardCopy, { logStart, trims }: ShardEnd): boolean {
     const [since, now] = [copy.savedAt - MAX_SKEW_MS, this.#options.clock.wall()];
     if (trims !== undefined && trims.last > since) return trims.unusual > since;
-    const known = { ...topic, overrides: topic };
-    if (!copy.segments.some((one) => one.end <= logStart && shouldRemain(known, one, now))) return false;
+    if (!onlyExpires(topic)) return false;
+    if (!copy.segments.some((one) => isRemovedEarly(one, logStart, topic.settings.retention.ms, now))) return false;
     const isRoutine = now - (copy.removedAt ?? 0) < ROUTINE.pauseMs;
     copy.removedAt = now;
     return !isRoutine;

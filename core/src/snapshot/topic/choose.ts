@@ -2,7 +2,9 @@
  * Chooses the snapshot from which a topic is restored, and names the others that its user may have meant. It walks
  * back through the snapshots, and counts for the last one before each loss the records that the topic lacks now.
  */
+import type { Topic } from '../../adapter.ts';
 import { headCodec } from '../../chain/chain.ts';
+import type { EngineInstance } from '../../engine/instance.ts';
 import type { Meta } from '../../meta/port.ts';
 import { rowsOf } from '../../meta/rows-of.ts';
 import { RobustError } from '../../runtime/errors.ts';
@@ -11,7 +13,7 @@ import type { TopicPolicy } from '../../settings/policy.ts';
 import { hasAllOf, originalOf } from '../../topics/restored-start.ts';
 import { topicCodec, topicKey, topicOf } from '../../topics/table.ts';
 import type { SavedSegment, SavedTopic } from '../format.ts';
-import { shouldRemain } from '../removed-early.ts';
+import { isRemovedEarly, onlyExpires } from '../removed-early.ts';
 import { countSaved, type FoundTopic, type SnapshotTopics } from './find.ts';
 
 const MAX_CHOICES = 4;
@@ -38,12 +40,13 @@ export interface ChoiceRequest {
   readonly now: number;
   /** See `keptTopics`. */
   readonly kept: ReadonlySet<string>;
+  readonly engines: ReadonlyMap<string, EngineInstance>;
 }
 
 interface Loss {
   readonly label: string;
-  /** Which records may have gone: those below the log start, or those of these segments. */
-  readonly takes: 'oldest' | ((segment: SavedSegment) => boolean);
+  /** Which records may have gone: those below the log start of then or of now, or those of these segments. */
+  readonly takes: 'trimmed' | 'oldest' | ((segment: SavedSegment) => boolean);
 }
 
 type Version = Pick<SavedTopic, 'id' | 'settings' | 'overrides' | 'lowered' | 'trimmedAt'> & {
@@ -68,10 +71,13 @@ export async function liveVersion(meta: Meta, policy: TopicPolicy, name: string)
 /** With a time, the only choice is the newest snapshot that has the name. */
 export async function chooseSnapshot(
   snapshots: AsyncIterable<SnapshotTopics> | Iterable<SnapshotTopics>,
-  { name, at, live, now, kept }: ChoiceRequest,
+  request: ChoiceRequest,
 ): Promise<[Choice, ...Choice[]]> {
+  const { name, at, live, now, kept } = request;
   const choices: Choice[] = [];
   let [newer, newerAt, latest, restores] = [live, now, live, 0];
+  /** By shard: the log start after the trims that follow this snapshot with no expiry between them. */
+  let trimmedTo = startsOf(live);
   for await (const snapshot of snapshots) {
     const { folder, manifest } = snapshot;
     const saved = snapshot.topics.find((one) => one.name === name);
@@ -81,13 +87,18 @@ export async function chooseSnapshot(
     if (choices.length >= MAX_CHOICES && manifest.takenAt < takenAt - INCIDENT_MS) break;
     if (saved.id !== newer?.id) latest = saved;
     if (newer && originalOf(newer.overrides)?.id === saved.id) restores++;
-    const { label: cause, takes } = (await lossBetween({ ...snapshot, saved }, newer, newerAt, now)) ?? {};
-    const below = takes === 'oldest' ? latest?.shards.map(({ logStart }) => logStart) : undefined;
-    const lostTo = (one: SavedSegment): number =>
-      takes === 'oldest' ? (below?.[one.shard] ?? 0) : takes?.(one) ? one.end : 0;
+    const { label: cause, takes } = (await lossBetween({ ...snapshot, saved }, newer, newerAt, request)) ?? {};
+    const below = takes === 'trimmed' ? trimmedTo : takes === 'oldest' ? startsOf(latest) : undefined;
+    const { ms } = saved.settings.retention;
+    const lostTo = (one: SavedSegment): number => {
+      if (typeof takes === 'function') return takes(one) ? one.end : 0;
+      return ms >= 0 && one.appendedAt + ms < now ? 0 : (below?.[one.shard] ?? 0);
+    };
     const lost = takes ? (await countSaved(folder, saved, kept.has(saved.id), lostTo)).records : 0;
     const label = (lost > 0 && cause) || otherLabel({ ...snapshot, saved }, choices);
     if (label) choices.push({ ...snapshot, saved, label, lost, restores, below });
+    const [next, reached] = [saved.id === newer?.id ? startsOf(newer) : [], trimmedTo];
+    trimmedTo = startsOf(saved).map((start, shard) => (below || start === next[shard] ? (reached[shard] ?? 0) : start));
     // manual snapshots do not record trims
     const trimmedAt = saved.id === newer?.id && (newer.trimmedAt ?? 0) < manifest.takenAt ? newer.trimmedAt : 0;
     [newer, newerAt] = [{ ...saved, trimmedAt: saved.trimmedAt ?? trimmedAt ?? 0 }, manifest.takenAt];
@@ -108,7 +119,7 @@ async function lossBetween(
   { folder, manifest, saved: older }: FoundTopic,
   newer: Version | undefined,
   newerAt: number,
-  now: number,
+  { now, engines }: ChoiceRequest,
 ): Promise<Loss | undefined> {
   const all = (): boolean => true;
   if (newer === undefined) return { label: NEWEST, takes: all };
@@ -123,12 +134,21 @@ async function lossBetween(
     return { label, takes: isExpiry ? ({ appendedAt }) => appendedAt + ttlMs < now : all };
   }
   if (kind !== undefined) return { label: kind === 'purge' ? 'before its queue was purged' : label, takes: 'oldest' };
-  const trimmed: Loss = { label: 'before records were deleted', takes: 'oldest' };
+  const trimmed: Loss = { label: 'before records were deleted', takes: 'trimmed' };
   if ((newer.trimmedAt ?? 0) > Math.max(older.trimmedAt ?? 0, manifest.takenAt - 1)) return trimmed;
   if (older.shards.every(({ logStart }, shard) => logStart >= (newer.shards[shard]?.logStart ?? 0))) return undefined;
-  const removedTo = (one: SavedSegment): number =>
-    shouldRemain(older, one, newerAt) ? (newer.shards[one.shard]?.logStart ?? 0) : 0;
+  const mayEvict = engines.get(older.settings.engine)?.capabilities.durability === 'none';
+  // stored annotations contain no null
+  if (mayEvict || !onlyExpires({ ...older, ...(older.overrides as Pick<Topic, 'annotations'>) })) return undefined;
+  const removedTo = (one: SavedSegment): number => {
+    const start = newer.shards[one.shard]?.logStart ?? 0;
+    return isRemovedEarly(one, start, older.settings.retention.ms, newerAt) ? start : 0;
+  };
   return (await countSaved(folder, older, true, removedTo)).records > 0 ? trimmed : undefined;
+}
+
+function startsOf(version: Version | undefined): number[] {
+  return version?.shards.map(({ logStart }) => logStart) ?? [];
 }
 
 /** Why a snapshot that no loss follows is worth naming, if it is. */

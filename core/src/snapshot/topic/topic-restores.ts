@@ -68,7 +68,7 @@ export class TopicRestores {
   /** Repeating the request returns the running restore. @throws SNAPSHOT_UNKNOWN, TOPIC_EXISTS, and as `createTopic` */
   async start({ topic, as: name = topic, at, isDryRun }: RestoreRequest): Promise<TopicRestore> {
     const { storage, withStore, restoreState, mayRun } = this.#options;
-    const { meta, clock, random, nodeId } = this.#environment;
+    const { meta, clock, random, nodeId, engines } = this.#environment;
     if (isInternal(topic)) throw new StorageError('TOPIC_INVALID', `brokers keep their state in ${topic}`);
     const known = await this.status(name);
     if (known?.state === 'running' && known.from.name === topic && !isDryRun) return known;
@@ -77,7 +77,7 @@ export class TopicRestores {
       const live = await liveVersion(meta, storage.policy, topic);
       const now = clock.wall();
       const kept = at === undefined ? await keptTopics(meta, now) : new Set<string>();
-      const [found, ...others] = await chooseSnapshot(snapshots, { name: topic, at, live, now, kept });
+      const [found, ...others] = await chooseSnapshot(snapshots, { name: topic, at, live, now, kept, engines });
       const { saved, manifest } = found;
       const more = others.map(({ label, lost, manifest }) => {
         const count = lost > 0 ? ` (${lost} lost record${lost === 1 ? '' : 's'})` : '';

@@ -1,7 +1,7 @@
 /** Which snapshot a restore without a time takes after several mistakes, and that thinning has spared it. */
 import { describe, expect, test } from 'vitest';
 import { applyRetention } from '../../../../core/src/shard/upkeep/retention.ts';
-import { DAY, MINUTE } from '../year/skipping-clock.ts';
+import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { backedUp, KEYS } from './mistakes.ts';
 import { keysOf, ON_BUCKET } from './world.ts';
 
@@ -84,6 +84,36 @@ test('a restore says why it takes an older snapshot, and what the others have', 
   const { notes } = await world.backup.restoreTopic('orders');
   expect(notes.join('\n')).toMatch(/^This is the last snapshot before it was deleted and created again\./);
   expect(notes.join('\n')).toContain('Another snapshot, the newest (1 lost record): robust-server topic restore');
+});
+
+describe.each([
+  ['on disks', {}],
+  ['in a bucket', ON_BUCKET],
+])('%s, records that expire as configured are no loss', (_, overrides) => {
+  const withRetention = () => backedUp({ ...overrides, segment: { bytes: 1024 }, retention: { ms: 3 * HOUR } });
+  const hours = (count) => async (world) => {
+    for (let hour = 0; hour < count; hour++) {
+      await write([`hour ${hour}`])(world);
+      await world.clock.run(world.cluster.shard('orders', 0).shard.log.rollNow());
+      await snapshot(world);
+      await world.wait(HOUR);
+      await expire(world);
+    }
+    await snapshot(world);
+  };
+
+  test.each([
+    ['alone', []],
+    ['after a small trim', [write([...'abcdefghijklmnop']), snapshot, trim(1), snapshot]],
+  ])('%s', async (_, steps) => {
+    const world = await withRetention();
+    for (const step of [...steps, hours(4)]) await step(world);
+    const keys = await keysOf(world, 'orders');
+    const { notes } = await world.backup.restoreTopic('orders', { as: 'beside' });
+    expect(notes.join('\n')).not.toContain('before records were deleted');
+    for (const step of [remove, restore]) await step(world);
+    expect([await keysOf(world, 'beside'), await keysOf(world, 'orders')]).toEqual([keys, keys]);
+  });
 });
 
 test('a topic whose records were erased is not preferred to its successor', async () => {

@@ -28,7 +28,8 @@ export async function deletedTopics(
   const [storage, snapshots, now] = [context.storage(), context.services.get(NodeSnapshots), context.clock.wall()];
   const seen = new Set([...storage.topics()].map(({ id }) => id));
   const originals = [...storage.topics()].flatMap((topic) => originalOf(topic) ?? []);
-  const kept = await keptTopics(storage.environment.meta, now);
+  const { meta, engines } = storage.environment;
+  const kept = await keptTopics(meta, now);
   const source = { ...storage.environment, cluster: snapshots.cluster };
   return await snapshots.withStore(signal, async (store) => {
     const deleted = new Map<string, { readonly name: string; readonly versions: SnapshotTopics[] }>();
@@ -45,7 +46,7 @@ export async function deletedTopics(
       }
     const found: DeletedTopicJson[] = [];
     for (const { name, versions } of deleted.values()) {
-      const [{ folder, manifest, saved }] = await chooseSnapshot(versions, { name, now, kept });
+      const [{ folder, manifest, saved }] = await chooseSnapshot(versions, { name, now, kept, engines });
       const counts = await countSaved(folder, saved, kept.has(saved.id));
       const at = new Date(manifest.takenAt).toISOString();
       found.push({ name, at, isReplaced: storage.topic(name) !== undefined, ...counts });

@@ -184,7 +184,7 @@ async function backupOf(
   // no queue could be declared on a topic with the prefixes that AMQP uses for special names
   const as = isDeleted ? topic.name : `${topic.name.replace(/^amqp-[-.]+/, 'queue-').slice(0, 240)}-before`;
   const original = originalOf(topic);
-  const { meta } = context.storage().environment;
+  const { meta, shortage } = context.storage().environment;
   const snapshots = context.services.get(NodeSnapshots);
   if (!snapshots.hasLocation) return ['no', 'No backup can bring them back: no snapshot location is configured.'];
   const { newestFirst, stableEndsOf } = await import('@robustmq/core/internal/snapshot');
@@ -195,8 +195,10 @@ async function backupOf(
       const saved = topics.find(({ id }) => id === (isBeforeRestore ? original.id : topic.id));
       if (saved === undefined && ((original && !isBeforeRestore) || ++searched < MAX_SNAPSHOTS)) continue;
       if (saved === undefined) break;
-      const isLeftOut = [...(await folder.segments(saved)).values()].flat().some(({ archived }) => archived);
+      const leftOut = [...(await folder.segments(saved)).values()].flat().filter(({ archived }) => archived);
+      const isLeftOut = leftOut.length > 0;
       const isKept =
+        !leftOut.some(({ instance }) => shortage.isStoreFull(instance)) &&
         !(erases && saved.name === topic.name) &&
         (await knownRetentions(meta, saved.id, context.clock.wall())).length > 0;
       const at = new Date(manifest.takenAt).toISOString();

@@ -1,7 +1,7 @@
 /** Mirrors, and `topic restore` on either side. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Copier } from '../../../../core/src/mirror/copier.ts';
-import { append, recordsOf } from '../snapshots/site.ts';
+import { append, recordsOf, shardOf } from '../snapshots/site.ts';
 import { following, startSite } from './site.ts';
 
 const SNAPSHOTS = ['snapshots.dir=./snapshots'];
@@ -89,6 +89,17 @@ test('a mirror stops and keeps its records if its source is deleted and restored
   await expect(copy.run('mirror promote orders')).rejects.toThrow('created it again');
   await copy.run('topic delete orders');
   await poll(() => recordsOf(copy.node, 'orders')).toEqual(await recordsOf(source.node, 'orders'));
+});
+
+test("a mirror that has followed its source's log start is restored from the newest snapshot", async () => {
+  const source = await backedUpSource();
+  const copy = await startSite([...SNAPSHOTS, ...following(source, 'refreshIntervalMs=1000')]);
+  await poll(() => statusOf(copy)).toMatchObject({ lagRecords: 0 });
+  await copy.run('snapshot create early');
+  await shardOf(source.node, 'orders').trim(2);
+  await poll(() => recordsOf(copy.node, 'orders')).toEqual(['2 c']);
+  await copy.run('snapshot create late');
+  expect(await copy.run('topic restore orders --as beside')).toContain('from snapshot late');
 });
 
 test('a mirror is restored as an ordinary topic, and the status says so if that takes its name', async () => {

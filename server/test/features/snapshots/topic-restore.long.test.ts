@@ -5,6 +5,7 @@ import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Request, Status } from '../../../../brokers/rocketmq/src/remoting/codes.ts';
+import { dropOldest } from '../../../../core/src/shard/upkeep/retention.ts';
 import { restoringKey } from '../../../../core/src/topics/table.ts';
 import { connectKafka } from '../../../../test/clients/access/kafka-client.ts';
 import { RemotingWire } from '../../../../test/support/remoting-wire.ts';
@@ -89,6 +90,9 @@ test('a bucket topic is kept, shown in status and cost, and restored; --erase gi
       await node.storage.shard(node.storage.topic('orders'), 0).log.rollNow();
       await new Promise((resolve) => setTimeout(resolve, 6000));
     });
+    const full = vi.spyOn(node.storage.environment.shortage, 'isStoreFull').mockReturnValue(true);
+    expect(await run(node, 'topic delete orders --dry-run')).toContain('cannot bring back those in an archive');
+    full.mockRestore();
     await run(node, 'topic delete orders');
     await expect.poll(() => run(node, 'status'), POLL).toMatch(/stores keep \d+B of deleted records/);
     expect(await run(node, 'cost')).toMatch(/for scheduled snapshots|for snapshots/);
@@ -178,6 +182,20 @@ test('with manual snapshots only, the command and the dashboard take the one fro
   await run(node, `topic restore orders --at ${at} --as listed`);
   await run(node, 'topic restore orders');
   expect([await recordsOf(node, 'listed'), await recordsOf(node, 'orders')]).toEqual([RECORDS, RECORDS]);
+});
+
+test('records that memory has evicted are no loss to undo', async () => {
+  const site = await Site.open();
+  const node = await site.start();
+  await run(node, 'topic create orders --engine memory');
+  await append(node, 'orders', ['a', 'b']);
+  const { log } = node.storage.shard(node.storage.topic('orders'), 0);
+  await log.rollNow();
+  await site.create(node, 'early');
+  await append(node, 'orders', ['c']);
+  await dropOldest(log, 'memory');
+  await site.create(node, 'late');
+  expect(await run(node, 'topic restore orders --as copy')).toContain('from snapshot late');
 });
 
 test('a restore of an empty topic names the last snapshot that has records', async () => {
