@@ -3,11 +3,11 @@
 set -euo pipefail
 
 cd "$(dirname "$0")/../../test/clients/paho-go"
-built=$PWD/../../.cache/paho-go
+built=$PWD/../../../.cache/paho-go
 module=github.com/eclipse/paho.mqtt.golang
 cmp -s go.sum "$built/go.sum" && exit 0
 
-command -v go >/dev/null || ../../tools/install/apt-install.sh "Go 1.25 or newer" golang-go ca-certificates
+command -v go >/dev/null || ../../../tools/install/apt-install.sh "Go 1.25 or newer" golang-go ca-certificates
 export GOTOOLCHAIN=auto GOFLAGS=-mod=readonly
 mkdir -p "$built"
 go mod download $module
