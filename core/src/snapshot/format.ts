@@ -55,6 +55,8 @@ export interface SnapshotManifest {
   readonly isBlank?: true;
   /** @internal The times of earlier snapshots that thinning must keep. */
   readonly spared?: readonly number[];
+  /** @internal The time of the scheduled snapshot before it. */
+  readonly previousAt?: number;
   /** By instance with manifests: the cluster's folder in its store. */
   readonly archives?: Readonly<Record<string, string>>;
   readonly origin?: Origin | undefined;

@@ -41,6 +41,8 @@ export interface ShardCopy {
   /** It may have been trimmed by mistake since the last finished snapshot. */
   isTrimmed?: boolean;
   trimmedAt?: number | undefined;
+  /** The log start at the last cut. `bounds` has a later one if the shard was trimmed while it was being copied. */
+  cutStart?: number;
   /** The wall time at which it last lacked records for no known reason. */
   removedAt?: number;
 }
@@ -137,7 +139,8 @@ export class ShardCopier {
     const put = (bytes: Uint8Array): Promise<BlobRef> =>
       writer.put(bytes).catch((cause: unknown) => Promise.reject(new StoreFailure('the store failed', { cause })));
     const mayLeaveOut = !isAlwaysCopied(topic);
-    if (logStart > copy.bounds.logStart && this.#mayBeMistake(topic, copy, found)) copy.isTrimmed = true;
+    if (logStart > (copy.cutStart ?? copy.bounds.logStart)) copy.isTrimmed ||= this.#mayBeMistake(topic, copy, found);
+    copy.cutStart = logStart;
     copy.trimmedAt = found.trims?.last;
     const copied = (segments: readonly SavedSegment[]): void => {
       const reached = segments.at(-1)?.end ?? 0;

@@ -131,7 +131,8 @@ export class Series {
     const isBlank = hasPredecessor && copied.topics.every(({ internal }) => internal);
     const isHit = hasLostTopic(this.#saved, saved) || [...this.#copies.values()].some(({ isTrimmed }) => isTrimmed);
     const spared = sparedTimes(this.previous, isHit, takenAt - this.#options.keepMs);
-    const marks = { ...(isBlank && { isBlank }), ...(spared.length > 0 && { spared }) };
+    const before = this.previous && { previousAt: this.previous.takenAt };
+    const marks = { ...before, ...(isBlank && { isBlank }), ...(spared.length > 0 && { spared }) };
     return { manifest: { ...manifest, ...marks }, stale, files, level, saved };
   }
 

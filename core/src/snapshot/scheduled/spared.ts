@@ -3,7 +3,7 @@ import { deletesMore } from '../../settings/deletes-more.ts';
 import { isInternal } from '../../settings/internal.ts';
 import type { SavedTopic, SnapshotManifest } from '../format.ts';
 
-const MAX_SPARED = 100;
+const MAX_SPARED = 200;
 
 /** Whether a topic with records was deleted, or has got settings that delete more. */
 export function hasLostTopic(before: readonly SavedTopic[], after: readonly SavedTopic[]): boolean {
@@ -13,8 +13,11 @@ export function hasLostTopic(before: readonly SavedTopic[], after: readonly Save
     .some((topic) => !now.has(topic.id) || deletesMore(topic, now.get(topic.id) ?? topic));
 }
 
-/** The times of the snapshots that the one after `previous` spares. */
+/**
+ * The times of the snapshots that the one after `previous` spares. If `previous` was still being written at the
+ * mistake, the operator was told of the one before it.
+ */
 export function sparedTimes(previous: SnapshotManifest | undefined, isHit: boolean, keptFrom: number): number[] {
-  const times = [...(previous?.spared ?? []), ...(isHit && previous ? [previous.takenAt] : [])];
-  return times.filter((time) => time >= keptFrom).slice(-MAX_SPARED);
+  const added = isHit && previous ? [previous.previousAt ?? previous.takenAt, previous.takenAt] : [];
+  return [...new Set([...(previous?.spared ?? []), ...added])].filter((time) => time >= keptFrom).slice(-MAX_SPARED);
 }

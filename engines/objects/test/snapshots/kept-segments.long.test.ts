@@ -57,7 +57,7 @@ test('expired records are not kept when the deletion clock is corrected while th
 
 test.each([
   ['expiry', 0],
-  ['hourly trims', 3],
+  ['hourly trims', 4],
 ])('of the snapshots under %s, %i are spared from thinning', async (load, spared) => {
   const world = await backedUp({ ...ON_BUCKET, retention: { ms: 9 * HOUR } });
   for (let hour = 0; hour < 48; hour++) {
@@ -69,10 +69,10 @@ test.each([
 });
 
 test.each([
-  [{ retention: { ms: 6 * DAY } }, 1],
+  [{ retention: { ms: 6 * DAY } }, 2],
   [{ retention: { ms: 8 * DAY } }, 0],
-  [{ messageTtlMs: DAY }, 1],
-  [{ cleanup: 'compact' }, 1],
+  [{ messageTtlMs: DAY }, 2],
+  [{ cleanup: 'compact' }, 2],
 ])('a change to %j spares %i snapshots from thinning', async (change, spared) => {
   const world = await backedUp({});
   await world.clock.run(world.storage().alterTopic('orders', change));

@@ -1,6 +1,6 @@
 /** Which snapshot a restore without a time takes after several mistakes, and that thinning has spared it. */
-import { describe, expect, test } from 'vitest';
-import { applyRetention } from '../../../../core/src/shard/upkeep/retention.ts';
+import { describe, expect, test, vi } from 'vitest';
+import { applyRetention, trimTo } from '../../../../core/src/shard/upkeep/retention.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { backedUp, KEYS } from './mistakes.ts';
 import { keysOf, ON_BUCKET } from './world.ts';
@@ -121,6 +121,33 @@ test('a topic whose records were erased is not preferred to its successor', asyn
   const erase = () => world.clock.run(world.storage().deleteTopic('orders', { erase: true }));
   for (const step of [erase, create, write(['new']), snapshot, remove, restore]) await step(world);
   expect(await keysOf(world, 'orders')).toEqual(['new']);
+});
+
+test('the snapshot that a deletion names stays, although the next one was being written', async () => {
+  const world = await backedUp({});
+  for (const step of grow) await step(world);
+  const { takenAt } = (await world.backup.row()).newest;
+  let deleted: Promise<void> | undefined;
+  world.backup.before = async (method) => {
+    if (method === 'put') deleted ??= world.storage().deleteTopic('orders');
+    await deleted;
+  };
+  await snapshot(world);
+  await world.wait(2 * DAY);
+  expect((await world.backup.restoreTopic('orders', { at: takenAt })).from.takenAt).toBe(takenAt);
+  expect(await keysOf(world, 'orders')).toEqual(ALL);
+});
+
+test('a trim between the cut and the copy of a shard spares the snapshot before', async () => {
+  const world = await backedUp({ segment: { bytes: 1024 } });
+  for (const step of [...grow, write(['not copied', 'last'])]) await step(world);
+  const { shard } = world.cluster.shard('orders', 0);
+  // as when the copy takes longer than a trim waits for it
+  vi.spyOn(shard, 'segments').mockImplementationOnce(() => trimTo(shard.log, 9).then(() => shard.segments()));
+  await snapshot(world);
+  await world.wait(2 * DAY);
+  await world.backup.restoreTopic('orders', { as: 'later' });
+  expect(await keysOf(world, 'later')).toEqual(ALL);
 });
 
 test('repeating a finished restore says so, also after the next snapshot', async () => {

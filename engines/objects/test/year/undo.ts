@@ -49,7 +49,7 @@ export class Undo {
   async #restore({ name, kind, takenAt, expected, retentionMs }): Promise<void> {
     const { cluster, backup, say } = this.#world;
     const { clock } = cluster;
-    const { state, error, from } = await backup.restoreTopic(name, { as: 'undone', at: takenAt });
+    const { state, error, from, notes } = await backup.restoreTopic(name, { as: 'undone', at: takenAt });
     say(`the ${kind} of ${name} is undone from ${from.snapshot}`);
     if (state !== 'done') throw new Error(error.message);
     for (const [index, entries] of expected.entries()) {
@@ -57,7 +57,11 @@ export class Undo {
       // the others would have expired without the mistake
       const promised = entries.filter(({ sentAt }) => retentionMs < 0 || clock.monotonic() - sentAt < retentionMs);
       const missing = promised.find((entry) => !found.has(`${entry.offset}:${valueFor(entry)}`));
-      if (missing) this.violations.push(`undo: ${name}/${index} lacks offset ${missing.offset} after its ${kind}`);
+      if (missing) {
+        const snapshots = `from ${from.snapshot}, for ${new Date(takenAt).toISOString()}: ${notes.join(' ')}`;
+        this.violations.push(`undo: ${name}/${index} lacks offset ${missing.offset} after its ${kind}, ${snapshots}`);
+        say(this.violations.at(-1));
+      }
       this.counts.restoredRecords += promised.length;
     }
     this.counts.restores++;
