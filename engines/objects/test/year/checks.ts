@@ -184,8 +184,8 @@ export class Checks {
     }
     copy.running[0].process.kill();
     for (const [name, bytes] of this.#backup.files)
-      for (const { shard, offset, deletedAt = this.#now } of this.#ledger.entriesIn({ bytes }))
-        if (this.#uptimeSince(deletedAt) > IN_SNAPSHOTS_MS)
+      for (const { shard, offset, deletedAt = this.#now, restoredAt = 0 } of this.#ledger.entriesIn({ bytes }))
+        if (this.#uptimeSince(Math.max(deletedAt, restoredAt)) > IN_SNAPSHOTS_MS)
           this.#violation(
             'snapshot',
             'erasure',

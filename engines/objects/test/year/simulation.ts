@@ -28,7 +28,7 @@ export async function simulate(seed: number, weeks: number, trace = (_line: stri
   const checks = new Checks({ cluster, backup, ledger, workload, faults });
   await cluster.found(3);
   await workload.start();
-  const undo = backup && new Undo({ cluster, backup, faults, say });
+  const undo = backup && new Undo({ cluster, backup, faults, ledger, say });
   if (undo) workload.beforeMistake = (...mistake) => undo.note(...mistake);
   for (const plan of undo ? FOR_MISTAKES : []) await workload.create(plan);
   let archived = [];

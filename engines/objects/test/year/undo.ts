@@ -15,7 +15,7 @@ export class Undo {
   readonly #trimmedAt = new Map();
   #pending = [];
 
-  constructor(world: { cluster; backup; faults; say }) {
+  constructor(world: { cluster; backup; faults; ledger; say }) {
     this.#world = world;
   }
 
@@ -47,13 +47,16 @@ export class Undo {
   }
 
   async #restore({ name, kind, takenAt, expected, retentionMs }): Promise<void> {
-    const { cluster, backup, say } = this.#world;
+    const { cluster, backup, ledger, say } = this.#world;
     const { clock } = cluster;
     const { state, error, from, notes } = await backup.restoreTopic(name, { as: 'undone', at: takenAt });
     say(`the ${kind} of ${name} is undone from ${from.snapshot}`);
     if (state !== 'done') throw new Error(error.message);
     for (const [index, entries] of expected.entries()) {
       const found = new Set(await clock.run(readAll(cluster.shard('undone', index).shard)));
+      // a snapshot may copy the restored topic, and then keeps its records like those of any other
+      for (const entry of [...found].flatMap((text) => [...ledger.entriesInText(text)]))
+        entry.restoredAt = clock.monotonic();
       // the others would have expired without the mistake
       const promised = entries.filter(({ sentAt }) => retentionMs < 0 || clock.monotonic() - sentAt < retentionMs);
       const missing = promised.find((entry) => !found.has(`${entry.offset}:${valueFor(entry)}`));
