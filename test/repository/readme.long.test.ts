@@ -18,9 +18,9 @@ let server: ServerProcess;
 beforeAll(async () => {
   cwd = mkdtempSync(join(tmpdir(), 'robust-readme-'));
   for (const name of ['bin', 'node_modules']) symlinkSync(join(import.meta.dirname, '../..', name), join(cwd, name));
-  writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }');
+  writeFileSync(join(cwd, 'package.json'), '{}');
   writeFileSync(join(cwd, 'robust.yaml'), rules + inline('engines:'));
-  writeFileSync(join(cwd, 'my-engine.js'), engine);
+  writeFileSync(join(cwd, 'my-engine.mjs'), engine);
   server = new ServerProcess({ cwd, data: 'data', config: 'robust.yaml', sets: ['storage.maintenanceIntervalMs=200'] });
   await server.ready();
 });
@@ -43,6 +43,10 @@ async function run(script: string): Promise<string> {
 test('the example with real clients is the one that the guide runs', () => {
   const [{ text }] = codeBlocksOf('guide/2-connect.md', 'Publish with MQTT, read with Kafka');
   expect(blocksOf('Keep your client')).toEqual([text]);
+});
+
+test("the engine loads without a warning of Node's, also in a project that `npm init` has made", () => {
+  expect(server.log).not.toContain('Warning:');
 });
 
 test('a rule puts a topic in memory, and its record then moves to the disk', async () => {

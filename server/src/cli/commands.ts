@@ -23,7 +23,10 @@ const ENTRIES: readonly CommandEntry[] = [
   [['demo'], () => import('./commands/demo.ts').then((m) => [m.demo])],
   [['status'], () => import('./commands/status.ts').then((m) => [m.status])],
   [['check'], () => import('./commands/check.ts').then((m) => [m.check])],
-  [['config'], () => import('./commands/config.ts').then((m) => [m.configPrint, m.configSchema, m.configInit])],
+  [
+    ['config'],
+    () => import('./commands/config.ts').then((m) => [m.configPrint, m.configSchema, m.configInit, m.configCheck]),
+  ],
   ...featureCommands.slice(0, cluster),
   // these start a node, which loads the features, so they cannot be part of one
   [['cluster'], () => import('./commands/cluster-begin.ts').then((m) => [m.clusterInit, m.clusterJoin])],

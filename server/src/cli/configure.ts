@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Config, LoadConfigOptions } from '@robustmq/core/config';
 import type { Call } from './command.ts';
 
@@ -13,4 +15,10 @@ export async function configure({ flags, io }: Call, options: Partial<LoadConfig
     cwd: io.cwd,
     ...options,
   });
+}
+
+/** No file is read unless it is named, which surprises those who have just written one. */
+export function unusedFileWarnings({ file }: Config, cwd: string): string[] {
+  if (file !== undefined || !existsSync(join(cwd, 'robust.yaml'))) return [];
+  return ['robust.yaml in this folder is not used. To use it, add -c robust.yaml'];
 }

@@ -1,8 +1,11 @@
 import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
+import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test } from 'vitest';
+import { ServerProcess } from '../../../test/support/server-process.ts';
 import { command, configIn, inFolder, portOf, urlOf } from '../support/node-fixture.ts';
 
 test('common setup mistakes are explained', () =>
@@ -24,5 +27,23 @@ test('common setup mistakes are explained', () =>
       expect(await answer.json()).toMatchObject({ code: 'NOT_AUTHENTICATED', message: 'the token was rejected' });
     } finally {
       await node.stop();
+    }
+  }));
+
+test('a robust.yaml that lies unused in the folder is mentioned, and `config check` checks it', () =>
+  inFolder(async (cwd) => {
+    const run = (line) => command(line.split(' '), { cwd });
+    expect(await run('config check')).toMatchObject({ code: 0, error: '' });
+    await writeFile(join(cwd, 'robust.yaml'), 'defaults: { engine: unknown }');
+    expect((await run('config check')).error).toContain('add -c robust.yaml');
+    const checked = await run('config check -c robust.yaml');
+    expect(checked.error).toContain('unknown');
+    expect(checked).toEqual(await run('check -c robust.yaml'));
+    const server = new ServerProcess({ cwd, data: 'data' });
+    try {
+      await server.ready();
+      await expect.poll(() => server.log).toContain('add -c robust.yaml');
+    } finally {
+      await server.stop();
     }
   }));

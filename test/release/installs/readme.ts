@@ -14,7 +14,7 @@ export async function followReadme(project: Project): Promise<void> {
   const [forecast] = blocksOf('Forecast the cost', 'guide/4-archive.md');
   const [engine] = blocksOf('Write an engine');
   project.write('robust.yaml', rules + inline('engines:'));
-  project.write('my-engine.js', engine);
+  project.write('my-engine.mjs', engine);
   const output = await useEngine(project, move + forecast);
   for (const line of [/SEALED +local/, /cold .*\d\.\d\d/]) expect(output).toMatch(line);
   const check = inline('npx --no-install robust-conformance');

@@ -79,12 +79,10 @@ it('a batch that is decoded asynchronously is still stored before the next batch
   ]);
 });
 
-it('an incorrect maxTimestamp is corrected if clients rely on the broker to do so, and refused otherwise', async () => {
+it('an incorrect maxTimestamp is corrected, unless the checksum is wrong too', async () => {
   const withMaxTimestamp = (time) => modifyBatch(batchOf('snappy'), (batch) => batch.writeBigInt64BE(time, 35));
-  for (const time of [-1n, 2000n, 3001n])
+  for (const time of [-1n, 999n, 2000n, 3001n, 9000n])
     expect(checkBatch(await stored((await produced(withMaxTimestamp(time))).baseOffset)).maxTimestamp).toBe(3000);
-  for (const time of [999n, 9000n])
-    expect((await produced(withMaxTimestamp(time))).errorCode).toBe(ERRORS.INVALID_RECORD);
   expect((await produced(batchOf('none').fill(0xff, 35, 43))).errorCode).toBe(ERRORS.CORRUPT_MESSAGE);
 });
 

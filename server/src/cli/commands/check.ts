@@ -3,7 +3,7 @@ import { type Config, ConfigError, type ConfigIssue } from '@robustmq/core/confi
 import { problemText } from '../../node/readiness.ts';
 import { securityWarnings } from '../../node/security-warnings.ts';
 import { CONFIG_FLAGS, type Command, JSON_FLAG, printResult } from '../command.ts';
-import { configure } from '../configure.ts';
+import { configure, unusedFileWarnings } from '../configure.ts';
 
 export const check: Command = {
   name: 'check',
@@ -18,6 +18,7 @@ export const check: Command = {
     const { clashWarnings } = await import('../../plugins/name-clashes.ts');
     const { memoryPlanOf } = await import('../../node/memory-plan-of.ts');
     const warnings = [
+      ...unusedFileWarnings(config, call.io.cwd),
       ...checkWarnings(config),
       ...(await memoryPlanOf(config)).warnings(),
       ...clashWarnings(config),

@@ -6,6 +6,9 @@ import { stringify } from 'yaml';
 import { CONFIG_FLAGS, type Command, EXIT, JSON_FLAG } from '../command.ts';
 import { configure } from '../configure.ts';
 import { table } from '../table.ts';
+import { check } from './check.ts';
+
+export const configCheck: Command = { ...check, name: 'config check', summary: 'The same as `check`' };
 
 export const configPrint: Command = {
   name: 'config print',

@@ -3,7 +3,7 @@ import type { Config } from '@robustmq/core/config';
 import { RobustError } from '@robustmq/core/internal/cli';
 import type { Bootstrap } from '@robustmq/meta';
 import { CONFIG_FLAGS, type Command, EXIT, type Flags } from '../command.ts';
-import { configure } from '../configure.ts';
+import { configure, unusedFileWarnings } from '../configure.ts';
 import { usage } from '../parse.ts';
 
 export const start: Command = {
@@ -53,7 +53,8 @@ export const start: Command = {
     const logger = createLogger(config.log);
     const logWarnings = async (given: Config): Promise<void> => {
       const plan = await memoryPlanOf(given, begin);
-      for (const warning of [...configWarnings(given), ...plan.warnings()]) logger.warn({}, warning);
+      const warnings = [...unusedFileWarnings(given, io.cwd), ...configWarnings(given), ...plan.warnings()];
+      for (const warning of warnings) logger.warn({}, warning);
     };
     await logWarnings(config);
     const guard = guardProcess(logger);
