@@ -27,6 +27,8 @@ export interface HeadRow {
   readonly trimmedAt?: number | undefined;
   /** The wall times of the latest explicit trim, and of the latest that was no routine; how many came in a row. */
   readonly trims?: { readonly last: number; readonly unusual: number; readonly count: number };
+  /** The latest gaps that were copied from another log. They lie within sealed segments, so no row shows them. */
+  readonly copiedGaps?: readonly { readonly base: number; readonly end: number }[];
   readonly mirror?: MirrorHead;
 }
 
@@ -45,8 +47,6 @@ export interface MirrorHead {
   readonly lateEnd?: number;
   /** The source's log start, if a queue's mirror keeps more. The queue has finished the records below it. */
   readonly sourceStart?: number;
-  /** The source's latest gaps below the log's end. They are holes in sealed segments, which no row shows. */
-  readonly gaps?: readonly { readonly base: number; readonly end: number }[];
 }
 
 export const NEW_HEAD: HeadRow = { epoch: 0, owner: 0, logStart: 0, reserved: 0, nextSeq: 1 };
@@ -139,6 +139,7 @@ export const headCodec: RowCodec<HeadRow> = rowCodec<HeadRow>('H', 1, (json) => 
   nextSeq: requireInteger(json, 'nextSeq'),
   ...(json.trimmedAt !== undefined && { trimmedAt: requireInteger(json, 'trimmedAt') }),
   ...(typeof json.trims === 'object' && { trims: json.trims as NonNullable<HeadRow['trims']> }), // only `trimTo` writes it
+  ...(Array.isArray(json.copiedGaps) && { copiedGaps: json.copiedGaps }),
   ...(typeof json.mirror === 'object' && json.mirror !== null && { mirror: json.mirror }),
 }));
 

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { nextOffset } from '../batch/header.ts';
 import { type BegunTransaction, MAX_ABORTED } from '../batch/transactions/aborted.ts';
-import type { MirrorHead } from '../chain/chain.ts';
+import type { HeadRow, MirrorHead } from '../chain/chain.ts';
 import { checkOffset } from '../guard/arguments.ts';
 import { timeToStore } from '../runtime/deletion-clock.ts';
 import { StorageError } from '../runtime/errors.ts';
@@ -115,12 +115,13 @@ export class Copier {
     });
   }
 
-  storeGaps(gaps: NonNullable<MirrorHead['gaps']>): Promise<void> {
+  storeGaps(gaps: NonNullable<HeadRow['copiedGaps']>): Promise<void> {
     return this.#inOrder(async () => {
       await this.#admit();
-      const known = this.#head.gaps ?? [];
+      const { store } = this.#parts.log;
+      const known = store.head.copiedGaps ?? [];
       const added = gaps.filter(({ base }) => base >= (known.at(-1)?.end ?? 0));
-      await this.#store({ gaps: [...known, ...added].slice(-MAX_GAPS) });
+      await store.commit({ head: { copiedGaps: [...known, ...added].slice(-MAX_GAPS) } });
     });
   }
 

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Shard, StorageAdapter, Topic } from '../adapter.ts';
-import type { MirrorHead } from '../chain/chain.ts';
+import type { HeadRow, MirrorHead } from '../chain/chain.ts';
 import { CHAINS, headCodec, headKey } from '../chain/chain.ts';
 import type { Shards } from '../cluster/shards.ts';
 import { rowsOf } from '../meta/rows-of.ts';
@@ -262,7 +262,7 @@ export class Mirrors {
   }
 
   /** Records that offsets which the copy has passed are gaps at the source, so that lag leaves them out. */
-  async storeGaps(shard: Shard, gaps: NonNullable<MirrorHead['gaps']>): Promise<void> {
+  async storeGaps(shard: Shard, gaps: NonNullable<HeadRow['copiedGaps']>): Promise<void> {
     await this.#logOf(shard).part(Copier).storeGaps(gaps);
   }
 
