@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds robustmq/NAME:dev from programs that tools/install/ provides, so it also works if no image can be pulled.
-# Usage: build-test-image.sh minio|versitygw|azurite|postgres|hdfs. The first build of the last three takes minutes.
+# Usage: build-test-image.sh minio|versitygw|azurite|postgres|hdfs|node|valkey. The first build of all but the first two takes minutes.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 install=$here/../tools/install
@@ -29,6 +29,18 @@ case $name in
     base=robustmq/debian-postgres:dev
     "$here/debian-image.sh" "$base" postgresql-15
     ;;
+  node | valkey)
+    # they are only built if Docker Hub is unreachable
+    base=robustmq/debian:dev
+    "$here/debian-image.sh" "$base"
+    if [ "$name" = valkey ]; then
+      "$install/conda.sh" valkey valkey-server
+      cp -a "$cache/valkey" "$context/"
+    else
+      cp -L "$here/../node_modules/node/bin/node" "$context/"
+      cp -a "$(dirname "$(readlink -f "$(command -v npm)")")/.." "$context/npm"
+    fi
+    ;;
   hdfs)
     "$install/hdfs.sh"
     base=$("$here/choose-base.sh" robustmq/debian-java:dev openjdk-17-jre-headless)
@@ -38,7 +50,7 @@ case $name in
     cp "$here"/hdfs/*.sh "$context/"
     ;;
   *)
-    echo "Usage: $0 minio|versitygw|azurite|postgres|hdfs" >&2
+    echo "Usage: $0 minio|versitygw|azurite|postgres|hdfs|node|valkey" >&2
     exit 2
     ;;
 esac

@@ -12,7 +12,7 @@ const IGNORED = ['**/node_modules', '**/dist', 'built', 'packed', 'data', 'test/
 const RUN_OTHERWISE = {
   packed: 'create-robust-engine/template*/test/*',
   installs: 'examples/broker-in-tests/{jest,node-test,vitest}/*',
-  containers: 'examples/{conformance-in-a-container,robust-engine-postgres/test}/*',
+  containers: 'examples/{conformance-in-a-container,robust-engine-{postgres,valkey}/test}/*',
   'example-tests': 'examples/robust-engine-{level,sqlite}/test/*',
   coverage: 'engines/local-file/test/conformance.long.test.ts',
 };

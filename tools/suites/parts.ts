@@ -426,9 +426,9 @@ export const SUITES: Readonly<Record<string, Part>> = {
     run: 'node test/faults/backup/undo.ts',
   },
   containers: {
-    what: 'MinIO, versitygw, Azurite, HDFS and PostgreSQL in containers',
-    needs: ['s3-servers', 'hdfs'],
-    inputs: [...PRODUCT, 'docker', 'test/release/containers'],
+    what: 'MinIO, versitygw, Azurite, HDFS, PostgreSQL, Valkey and a generated engine in containers',
+    needs: ['s3-servers', 'hdfs', 'package-managers'],
+    inputs: [...PRODUCT, 'docker', 'test/release/containers', 'test/release/installs'],
     run: 'tools/install/start-docker.sh && vitest run --project containers',
   },
   examples: {

@@ -11,15 +11,16 @@ const PULL_TIMEOUT_MS = 90_000;
  */
 export const PUBLISHED_MINIO = process.env.ROBUST_MINIO_IMAGE ?? 'quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z';
 
-type ImageName = 'minio' | 'versitygw' | 'azurite' | 'postgres' | 'hdfs';
+type ImageName = 'minio' | 'versitygw' | 'azurite' | 'postgres' | 'hdfs' | 'node' | 'valkey';
 
 /**
  * Disables the reaper if its image is unavailable. Containers are then removed when a test ends, but not when it is
  * killed.
  */
 export async function disableReaperIfUnavailable(): Promise<void> {
-  if (!(await isImageAvailable(process.env.RYUK_CONTAINER_IMAGE ?? REAPER)))
-    process.env.TESTCONTAINERS_RYUK_DISABLED ??= 'true';
+  process.env.TESTCONTAINERS_RYUK_DISABLED ??= String(
+    !(await isImageAvailable(process.env.RYUK_CONTAINER_IMAGE ?? REAPER)),
+  );
 }
 
 const availability = new Map<string, Promise<boolean>>();

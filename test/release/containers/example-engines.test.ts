@@ -1,15 +1,17 @@
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { runNode } from '../../../conformance/test/cli/process.ts';
+import { ROOT } from '../../../tools/docs/docs.ts';
 import { disableReaperIfUnavailable, testImage } from '../../support/servers/docker-images.ts';
-import { POSTGRES_ENGINE } from '../../support/servers/postgres.ts';
 
-const POSTGRES_IMAGE = await testImage('postgres', process.env.POSTGRES_IMAGE ?? 'postgres:15');
-
-test('the PostgreSQL example conforms on a container', { timeout: 15 * 60_000 }, async () => {
+test.each([
+  ['postgres', 'POSTGRES_IMAGE', 'postgres:15'],
+  ['valkey', 'VALKEY_IMAGE', 'valkey/valkey:9'],
+])('the %s example conforms on a container', { timeout: 25 * 60_000 }, async (name, variable, published) => {
   await disableReaperIfUnavailable();
   const { code, stdout } = await runNode(['--test', '--test-reporter=tap'], {
-    cwd: POSTGRES_ENGINE,
-    env: { POSTGRES_IMAGE },
+    cwd: join(ROOT, `examples/robust-engine-${name}`),
+    env: { [variable]: await testImage(name, process.env[variable] ?? published) },
   });
   expect(code, stdout).toBe(0);
   expect(stdout).toMatch(/^# fail 0$/m);
