@@ -21,10 +21,11 @@ export async function backendOf(ctx: BackendContext): Promise<ObjectBackend> {
     place: { noun: 'container', settings: 'account, container and prefix' },
     hints: {
       ...HINTS,
-      'no-bucket': `Create the container (az storage container create --name ${config.container}), set createContainer: true to have it created, or correct the container setting; a running instance resumes once the container exists`,
+      'no-bucket': `Create the container (az storage container create --name ${config.container})${config.createContainer ? '' : ', set createContainer: true to have it created,'} or correct the container setting; a running instance resumes once the container exists`,
     },
     // the credentials may not allow this request, and the warning is optional
     warning: async () => ((await store.isHierarchical().catch(() => false)) ? HIERARCHICAL_WARNING : undefined),
+    ...(config.accessTier !== undefined && { classSetting: `accessTier ${config.accessTier}` }),
     ...(config.createContainer ? { createPlace: () => store.createContainer() } : {}),
   };
 }

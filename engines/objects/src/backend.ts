@@ -32,6 +32,8 @@ export interface ObjectBackend {
    * @throws StoreError if it cannot tell
    */
   readonly expiryRule?: (folders: readonly string[]) => Promise<string | undefined>;
+  /** The setting that selects the storage class of sealed segments, with its value. The store is probed with it. */
+  readonly classSetting?: string;
   /** Advice for the operator by kind of error, where the general advice is not enough. */
   readonly hints: Hints;
 }

@@ -52,6 +52,7 @@ export interface EngineParts {
   readonly ownership: StoreOwnership;
   /** Called periodically. Never rejects. */
   readonly checkRules: () => Promise<void>;
+  checkClass(): Promise<void>;
   readonly health: { readonly isFull: boolean };
   readonly tables: TableFiles;
   readonly leaseStore: RetryingStore | undefined;
@@ -232,6 +233,7 @@ export class ObjectEngine implements StorageEngine {
     await this.#parts.checkRules();
     await ownership.poll();
     await ownership.writable();
+    await this.#parts.checkClass();
     if (signal.aborted) return;
     sweeper.sparesOthers = this.#parts.health.isFull ? undefined : ownership.sparedWithin(eraseWithinMs / 4);
     const doneBefore = sweeper.deleted + compaction.compacted;

@@ -31,6 +31,10 @@ export class HealthAggregator {
     this.#send();
   }
 
+  hasWarning(part: string): boolean {
+    return this.#warnings.has(part);
+  }
+
   /** Sets or clears the warning of `part`. @returns whether it has changed */
   warn(part: string, warning: string | undefined): boolean {
     if (this.#warnings.get(part) === warning) return false;

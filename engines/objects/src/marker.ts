@@ -242,9 +242,10 @@ export class Marker {
   /** A container that holds segments is not created again, because they would appear to have been deleted. */
   async #readOrCreatePlace(row: MediumRow, options: RetryingOptions): Promise<string | undefined> {
     const { createPlace } = this.#options;
+    const createsPlace = createPlace !== undefined && !row.marked;
     try {
       // the first marker may be treated as missing, because a marker with this name can only be ours
-      return await unlessMissing(this.#read(row, options), async () => !row.marked);
+      return await unlessMissing(this.#read(row, { ...options, createsPlace }), async () => !row.marked);
     } catch (error) {
       if (createPlace === undefined || storeErrorKindOf(error) !== 'no-bucket') throw error;
       if (row.marked && (await this.#hasSegments())) throw error;

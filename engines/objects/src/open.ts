@@ -35,11 +35,12 @@ import { joinViews } from './read/run.ts';
 import { Segments } from './segment/segments.ts';
 import { SessionWatch } from './session-watch.ts';
 import type { ObjectSettings } from './settings.ts';
+import { storageClassCheck } from './storage-class-check.ts';
 import { asStorageError } from './store/advice.ts';
 import { RequestBudget } from './store/budget.ts';
 import { Meter } from './store/meter.ts';
 import { isFileStore, type ObjectStore, StoreError } from './store/port.ts';
-import { PROBE_REQUESTS, probeConditionalCreates } from './store/probe.ts';
+import { PROBE_REQUESTS, PROBE_ROUNDS, probeConditionalCreates } from './store/probe.ts';
 import { RetryingStore } from './store/retrying.ts';
 import { StoreOwnership } from './store-ownership.ts';
 import { Sweeper } from './sweeper.ts';
@@ -57,7 +58,8 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
   let isConditional = backend.creates === 'atomic';
   /** Names of the probe objects. Set once a session has begun; nothing is put before that. */
   let probes: readonly string[] = [];
-  let checks = 0;
+  // a write-once store keeps the objects of the startup probe
+  let checks = PROBE_ROUNDS;
   let reportUnknownPut = (_object: string): void => {};
   let lost = (_error: StorageError): void => {};
   let owner: StoreOwnership | undefined;
@@ -66,6 +68,11 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
   const { storeLeases }: EngineContext & LeaseContext = ctx;
   // its requests do not queue behind others, and do not affect the instance's health
   const leaseStore = storeLeases && new RetryingStore({ ...shared, isConditional: () => false });
+  const nextKey = (): string => {
+    const object = probes[checks++ % probes.length] ?? '';
+    reportUnknownPut(object);
+    return keyOf(object);
+  };
   const store = new RetryingStore({
     ...shared,
     isConditional: () => isConditional,
@@ -74,12 +81,8 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       owner?.beforeChange(key, access === 'delete' || isManifestKey(key) || key === keyOf(SCHEMAS_OBJECT)),
     // Check reads against the marker, the only object that always exists, because a store may deny access to a missing
     // object.
-    checkKey: (access) => {
-      if (access === 'read') return keyOf(MARKER_OBJECT);
-      const object = probes[checks++ % probes.length] ?? '';
-      reportUnknownPut(object);
-      return keyOf(object);
-    },
+    checkKey: (access) => (access === 'read' ? keyOf(MARKER_OBJECT) : nextKey()),
+    isClassRefused: () => health.hasWarning('class'),
     health: (report) => health.update('store', report),
     undeletable: (error) =>
       health.warn('delete', error && `the store refuses deletions, so it keeps growing: ${describeError(error)}`),
@@ -267,6 +270,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       window,
       ownership,
       checkRules: expiryCheck(backend, folders, { clock, meter, warn: warnAbout('expiry') }),
+      checkClass: storageClassCheck(backend.classSetting, { store, clock, random, nextKey, warn: warnAbout('class') }),
       health,
       tables,
       leaseStore,

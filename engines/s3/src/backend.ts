@@ -30,6 +30,7 @@ export async function backendOf(
           throw error;
         },
       ),
+    ...(settings.storageClass !== undefined && { classSetting: `storageClass ${settings.storageClass}` }),
     ...(settings.createBucket ? { createPlace: () => store.createBucket() } : {}),
   };
 }
@@ -49,12 +50,13 @@ async function warningOf(store: S3Store, prefix: string, { tags }: S3Settings): 
 }
 
 function hintsOf(settings: S3Settings): Hints {
-  const { bucket, endpoint } = settings;
+  const { bucket, endpoint, createBucket } = settings;
   const [region] = regionsOf(settings);
   const where = `--region ${region}${endpoint === undefined ? '' : ` --endpoint-url ${endpoint}`}`;
   return {
     ...HINTS,
-    'no-bucket': `Create the bucket (aws s3 mb s3://${bucket} ${where}), set createBucket: true to have it created, or correct the bucket setting; a running instance resumes once the bucket exists`,
+    ...(createBucket && { denied: `${HINTS.denied}. createBucket needs s3:CreateBucket` }),
+    'no-bucket': `Create the bucket (aws s3 mb s3://${bucket} ${where})${createBucket ? '' : ', set createBucket: true to have it created,'} or correct the bucket setting; a running instance resumes once the bucket exists`,
   };
 }
 

@@ -1,7 +1,7 @@
 import { type ObjectStore, StoreError } from './port.ts';
 
 const CONCURRENT_PUTS = 12;
-const PROBE_ROUNDS = 2;
+export const PROBE_ROUNDS = 2;
 
 export const PROBE_REQUESTS: number = CONCURRENT_PUTS * PROBE_ROUNDS;
 

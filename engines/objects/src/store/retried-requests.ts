@@ -24,6 +24,8 @@ export interface RetryingParts {
   beforeChange?(key: string, access: Access): Promise<void> | undefined;
   /** Returns a key that is safe to use for a health check request. */
   checkKey?(access: Access): string;
+  /** Whether the store is known to refuse the class of long-lived objects. Their failures then say nothing new. */
+  isClassRefused?(): boolean;
   /** Without it, the store's health is not tracked and no checks are sent. */
   health?(report: EngineHealth): void;
   undeletable?(error: StorageError | undefined): void;
@@ -91,7 +93,11 @@ export class RetriedRequests {
     const record = (failure: StoreError, isUnsure: boolean): StorageError => {
       const where = key === '' ? this.#where : `${this.#where}, ${key}`;
       const error = asStorageError(failure, where, { mayBeApplied, isUnsure, hints: this.#parts.hints });
-      if (options.mayBeRefused !== true) this.#health?.recordFailure(access, failure.trouble, error, key);
+      const isExpected =
+        options.mayBeRefused ||
+        (options.createsPlace && failure.trouble === 'no-bucket') ||
+        (options.lasting && this.#parts.isClassRefused?.());
+      if (!isExpected) this.#health?.recordFailure(access, failure.trouble, error, key);
       return error;
     };
     for (;;) {
@@ -114,7 +120,7 @@ export class RetriedRequests {
       backoff ??= beginBackoff();
       const { trouble } = failure;
       // these responses show that the store is reachable and grants access
-      if (trouble === 'not-found' || trouble === 'exists') this.#health?.recordSuccess(access);
+      if (trouble === 'not-found' || trouble === 'exists' || trouble === 'frozen') this.#health?.recordSuccess(access);
       if (trouble === 'truncated') damaged++;
       const isFinal =
         !isTransient(trouble) ||

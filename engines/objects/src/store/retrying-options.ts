@@ -22,6 +22,8 @@ export interface RetryingOptions {
   readonly overwrites?: boolean;
   /** A refusal is expected: it is not retried, and no failure of the request affects the instance's health. */
   readonly mayBeRefused?: boolean;
+  /** The caller creates a missing bucket, so that error does not affect the instance's health. */
+  readonly createsPlace?: boolean;
   /** Called after each attempt that fails. */
   readonly attemptFailed?: () => void;
 }

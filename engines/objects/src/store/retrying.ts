@@ -244,7 +244,8 @@ export class RetryingStore {
     const options: RetryingOptions = { retryTimeoutMs: 0, priority: 'upkeep' };
     const key = this.#parts.checkKey?.(access);
     if (key === undefined) return;
-    if (access === 'read') await this.head(key, options);
+    // the response to a HEAD has no body, so it cannot tell a wrong key from a missing permission
+    if (access === 'read') await this.getRange(key, 0, 1, options);
     else if (access === 'list') await this.list({ ...options, prefix: key, limit: 1 });
     else {
       // an object left by an earlier check also counts as success

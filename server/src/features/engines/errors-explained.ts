@@ -22,8 +22,8 @@ export const ERRORS: Explanations = {
   },
   STORE_AT_RISK: {
     means:
-      "An engine instance works, but a lifecycle rule will delete objects that it needs, or its store had lost the cluster's marker.",
-    todo: 'Exclude the folders that the warning names from the rule. After a lost marker, check that the instance names the right store, and run `archive status` and `snapshot verify`.',
+      "An engine instance works, but a lifecycle rule will delete objects that it needs, or its store refuses the configured storage class or had lost the cluster's marker.",
+    todo: 'Exclude the folders that the warning names from the rule, or correct the setting that it names. After a lost marker, check that the instance names the right store, and run `archive status` and `snapshot verify`.',
   },
   ENGINE_UNHEALTHY: {
     means: 'An engine instance reports that it is unhealthy.',
