@@ -21,7 +21,7 @@ export function guardProcess(logger: Logger): ProcessGuard {
   const fail = (what: string) => (error: unknown) => {
     // report only the first error, so that more errors during the stop do not cascade
     if (failed) return;
-    logger.error({ err: error instanceof Error ? error : new Error(String(error)) }, what);
+    logger.error({ err: error instanceof Error ? error : new Error(String(error)), uncaught: true }, what);
     failed = true;
     node?.fail(`${what}: ${errorMessage(error)}`);
     // before the node exists, there is nothing to stop gracefully

@@ -1,4 +1,5 @@
 import { StorageError } from '@robustmq/core';
+import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { createLogger } from '../../src/node/logger.ts';
 
@@ -9,7 +10,7 @@ function logged(format: 'text' | 'json', write: (logger: ReturnType<typeof creat
       text += line;
     },
   };
-  write(createLogger({ level: 'info', format }, sink));
+  write(createLogger({ level: 'info', format }, sink, new VirtualClock()));
   return text;
 }
 
@@ -36,10 +37,18 @@ test('an error keeps its stack', () => {
 test('a typed error is logged with its code and hint', () => {
   const error = new StorageError('STORE_DENIED', 'no', { hint: 'Set credentials' });
   expect(logged('text', (logger) => logger.error({ err: error }, 'it failed'))).toMatch(
-    /StorageError: no\n(?:.*\n)+ {2}code: STORE_DENIED\n {2}what to do: Set credentials\n$/,
+    /StorageError: no\n {2}code: STORE_DENIED\n {2}what to do: Set credentials\n$/,
   );
   expect(JSON.parse(logged('json', (logger) => logger.error({ err: error }, 'it failed'))).err).toMatchObject({
     code: 'STORE_DENIED',
     hint: 'Set credentials',
   });
+});
+
+test('a summary of repeats is one line of text', () => {
+  const text = logged('text', (logger) => {
+    for (const _ of [1, 2, 3]) logger.warn({ err: new StorageError('STORE_DENIED', 'no') }, 'it failed');
+    logger.flush();
+  });
+  expect(text).toMatch(/STORE_DENIED\n\S+ warn {2}it failed repeated=2 seconds=0 lastAt=\S+ code=STORE_DENIED\n$/);
 });

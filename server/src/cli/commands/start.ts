@@ -68,6 +68,8 @@ export const start: Command = {
     const stopping = new AbortController();
     settleMemory(config, stopping.signal);
     io.onHangup?.(() => {
+      // each reload is answered, even if it fails like the previous one
+      logger.flush();
       configure(call)
         .then(async (now) => {
           const needRestart = (await node.reloadWithEngines?.(now)) ?? node.reload(now);
@@ -95,6 +97,7 @@ export const start: Command = {
       await killProcess();
       return EXIT.internal;
     }
+    logger.flush();
     logger.info({}, 'stopped');
     await killIfFileOperationHangs(logger);
     if (guard.hasFailed()) return EXIT.internal;

@@ -1,0 +1,106 @@
+import type { Clock, Timer } from '@robustmq/core';
+
+/** A parsed line of pino. */
+export interface LogEntry {
+  readonly level: string;
+  readonly time: string;
+  readonly msg: string;
+  readonly err?: {
+    readonly code?: unknown;
+    readonly message?: unknown;
+    readonly stack?: unknown;
+    readonly hint?: unknown;
+  };
+  readonly [field: string]: unknown;
+}
+
+interface Fault {
+  last: LogEntry;
+  /** In monotonic ms, like `writtenAt`. */
+  lastAt: number;
+  writtenAt: number;
+  repeated: number;
+  timer?: Timer;
+}
+
+const FIRST_SUMMARY_MS = 60_000;
+const MAX_SUMMARY_MS = 3_600_000;
+/** A fault that has not occurred for this long has ended. */
+const QUIET_MS = 5 * 60_000;
+const MAX_FAULTS = 1000;
+/** These errors concern a whole store, whichever shard or object meets them. */
+export const OUTAGE_CODES: RegExp = /^(STORE_\w+|META_UNAVAILABLE|DISK_FULL)$/;
+
+/** Writes a warning or an error once, and its repeats as summaries at doubling intervals. */
+export class LogRepeats {
+  readonly #clock: Clock;
+  readonly #write: (entry: LogEntry) => void;
+  /** Oldest first. */
+  readonly #faults = new Map<string, Fault>();
+
+  constructor(clock: Clock, write: (entry: LogEntry) => void) {
+    this.#clock = clock;
+    this.#write = write;
+  }
+
+  add(entry: LogEntry): void {
+    const isFault = entry.level === 'warn' || entry.level === 'error';
+    // a component that reports its state under one message has recovered
+    if (!isFault) this.flush(({ msg, engine }) => msg === entry.msg && engine === entry.engine);
+    if (!isFault || this.#isNew(entry)) this.#write(entry);
+  }
+
+  flush(matches = (_last: LogEntry): boolean => true): void {
+    for (const [key, { last }] of this.#faults) if (matches(last)) this.#end(key);
+  }
+
+  #isNew(entry: LogEntry): boolean {
+    const key = keyOf(entry);
+    const now = this.#clock.monotonic();
+    const known = this.#faults.get(key);
+    if (known !== undefined && now - known.lastAt < QUIET_MS) {
+      Object.assign(known, { last: entry, lastAt: now, repeated: known.repeated + 1 });
+      return false;
+    }
+    this.#end(key);
+    if (this.#faults.size >= MAX_FAULTS) this.#end(this.#faults.keys().next().value ?? '');
+    const fault: Fault = { last: entry, lastAt: now, writtenAt: now, repeated: 0 };
+    this.#faults.set(key, fault);
+    this.#schedule(key, fault, FIRST_SUMMARY_MS);
+    return true;
+  }
+
+  #schedule(key: string, fault: Fault, delayMs: number): void {
+    fault.timer = this.#clock.timer(delayMs, () => {
+      if (this.#clock.monotonic() - fault.lastAt >= QUIET_MS) return this.#end(key);
+      this.#summarize(fault);
+      this.#schedule(key, fault, Math.min(2 * delayMs, MAX_SUMMARY_MS));
+    });
+  }
+
+  #end(key: string): void {
+    const fault = this.#faults.get(key);
+    if (fault === undefined) return;
+    this.#faults.delete(key);
+    fault.timer?.cancel();
+    this.#summarize(fault);
+  }
+
+  #summarize(fault: Fault): void {
+    const { last, repeated, writtenAt } = fault;
+    if (repeated === 0) return;
+    Object.assign(fault, { repeated: 0, writtenAt: this.#clock.monotonic() });
+    const seconds = Math.round((fault.writtenAt - writtenAt) / 1000);
+    // the last repeat may be old, and a line's time must not precede that of the line before it
+    this.#write({ ...last, time: new Date(this.#clock.wall()).toISOString(), repeated, seconds, lastAt: last.time });
+  }
+}
+
+/** Lines with the same key report the same fault. Numbers in an error's message are ignored. */
+function keyOf({ time: _time, err, ...fields }: LogEntry): string {
+  const message = String(err?.message ?? JSON.stringify(err));
+  if (!OUTAGE_CODES.test(String(err?.code))) return JSON.stringify([fields, message.replace(/\b\d+\b/g, '')]);
+  // removes the keys of objects, but not the store's URL
+  const cause = message.split(' ').filter((word) => !/^[^:]*\//.test(word));
+  return JSON.stringify([fields.level, fields.msg, fields.engine, cause.join(' ').replace(/\b\d+\b(?= )/g, '')]);
+}

@@ -1,0 +1,78 @@
+import { StorageError } from '@robustmq/core';
+import { VirtualClock } from '@robustmq/core/testing';
+import { expect, test } from 'vitest';
+import { createLogger } from '../../src/node/logger.ts';
+
+const MINUTE = 60_000;
+
+function world(level = 'info') {
+  const clock = new VirtualClock();
+  const lines = [];
+  const logger = createLogger({ level, format: 'json' }, { write: (line) => lines.push(JSON.parse(line)) }, clock);
+  return { clock, lines, logger };
+}
+
+const denied = (key, bucket = 'archive') =>
+  new StorageError('STORE_DENIED', `PUT ${key}: wrong key`, { where: `http://store:9000, bucket ${bucket}, ${key}` });
+
+test('a lasting fault is logged once, then summarized at growing intervals of up to an hour', async () => {
+  const { clock, lines, logger } = world();
+  for (let step = 0; step < 4 * 60 * 6; step++) {
+    logger.warn({ err: denied(`c/${step}`), shard: `orders/${step % 7}` }, 'cannot move');
+    await clock.advance(10_000);
+  }
+  expect(lines.map(({ seconds }) => seconds / 60)).toEqual([Number.NaN, 1, 2, 4, 8, 16, 32, 60, 60]);
+  expect(lines[1]).toMatchObject({ level: 'warn', msg: 'cannot move', repeated: 5, err: { code: 'STORE_DENIED' } });
+  logger.flush();
+  expect(lines.reduce((sum, { repeated = 1 }) => sum + repeated, 0)).toBe(4 * 60 * 6);
+});
+
+test('another cause, instance or damaged segment is logged at once', () => {
+  const { lines, logger } = world();
+  logger.warn({ err: denied('c/1') }, 'failed');
+  logger.warn({ err: denied('c/1', 'other') }, 'failed');
+  logger.child({ engine: 'cold' }).warn({ err: denied('c/1') }, 'failed');
+  for (const segment of [1, 2]) logger.error({ segment, err: new StorageError('CORRUPT', 'bad checksum') }, 'failed');
+  for (const _ of [1, 2]) logger.info({}, 'an event');
+  expect(lines).toHaveLength(7);
+});
+
+test('a fault that returns after a recovery or a quiet time is logged at once', async () => {
+  const { clock, lines, logger } = world();
+  for (const status of ['failed', 'ok', 'failed']) logger[status === 'ok' ? 'info' : 'warn']({ status }, 'health');
+  expect(lines.map(({ status }) => status)).toEqual(['failed', 'ok', 'failed']);
+  for (let minute = 0; minute < 70; minute++) await clock.advance(MINUTE).then(() => logger.warn({}, 'down'));
+  await clock.advance(10 * MINUTE);
+  lines.length = 0;
+  logger.warn({}, 'down');
+  expect(lines.map(({ repeated }) => repeated)).toEqual([expect.any(Number), undefined]);
+  await clock.advance(10 * MINUTE);
+  expect(clock.pending).toBe(0);
+});
+
+test('a bounded number of faults is tracked, and no count is lost', () => {
+  const { clock, lines, logger } = world();
+  for (let queue = 0; queue < 3000; queue++) for (const _ of [1, 2, 3]) logger.warn({ queue }, 'failed');
+  expect(clock.pending).toBe(1000);
+  logger.flush();
+  expect(lines.reduce((sum, { repeated = 1 }) => sum + repeated, 0)).toBe(9000);
+});
+
+test.each([
+  ['a store error', { err: denied('c/1') }, false],
+  ['a system error', { err: Object.assign(new Error('no space'), { code: 'ENOSPC' }) }, false],
+  ['an untyped error', { err: new Error('boom') }, true],
+  ['a wrapped bug', { err: new StorageError('IO_ERROR', 'failed', { cause: new TypeError('x is null') }) }, true],
+  ['an uncaught typed error', { err: denied('c/1'), uncaught: true }, true],
+])('only a bug has a stack trace: %s', (_, fields, hasTrace) => {
+  const { lines, logger } = world();
+  logger.error(fields, 'failed');
+  expect(lines[0].err.stack).toContain(fields.err.message);
+  expect(/\n +at /.test(lines[0].err.stack)).toBe(hasTrace);
+});
+
+test('the level debug shows every line with its stack trace', () => {
+  const { lines, logger } = world('debug');
+  for (const _ of [1, 2]) logger.warn({ err: denied('c/1') }, 'failed');
+  expect(lines.map(({ err }) => /\n +at /.test(err.stack))).toEqual([true, true]);
+});
