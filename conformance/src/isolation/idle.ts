@@ -19,6 +19,9 @@ const CLOSE_TIMEOUT_MS = 60_000;
 const BYTES_PER_SEGMENT = 24 * 1024;
 const BYTES_ALLOWANCE = 64 * 1024 * 1024;
 const TIMERS_ALLOWANCE = 16;
+/** For a driver's pool, which the concurrent calls fill. It is below `MIN_SEGMENTS`, so one socket per segment fails. */
+const SOCKETS_ALLOWANCE = 450;
+const SOCKET_KINDS: readonly string[] = ['TCPSocketWrap', 'PipeWrap'];
 const FILES_ALLOWANCE = 4096;
 
 /** Creates many segments, appends to each once and leaves them idle. */
@@ -81,12 +84,12 @@ async function createIdleSegments(
   );
   assert.ok(timers <= before.timers + TIMERS_ALLOWANCE, `${timers} timers wait for ${count} idle segments`);
   const grownResources = await eventually(
-    () => [...activeResources()].filter(([kind, now]) => now > (before.active.get(kind) ?? 0) + TIMERS_ALLOWANCE),
+    () => excessResources(before.active),
     ({ length }) => length === 0,
   );
   for (const [kind, now] of grownResources)
     assert.fail(
-      `${now} of ${kind} keep the process alive with ${count} idle segments, up from ${before.active.get(kind) ?? 0}`,
+      `${now} of ${kind} keep the process alive with ${count} idle segments, up from ${before.active.get(kind) ?? 0}. A pool may hold up to ${SOCKETS_ALLOWANCE} sockets, with a timer each`,
     );
   const files = openFiles() ?? 0;
   assert.ok(files <= (before.files ?? 0) + FILES_ALLOWANCE, `${files} files are open for ${count} idle segments`);
@@ -110,6 +113,17 @@ async function createIdleSegments(
     held.set(idOf(n), bodies);
   }
   return { ids: writers.map((_, i) => idOf(i)), held };
+}
+
+function excessResources(before: ReadonlyMap<string, number>): [kind: string, count: number][] {
+  const now = activeResources();
+  const growthOf = (kind: string): number => Math.max(0, (now.get(kind) ?? 0) - (before.get(kind) ?? 0));
+  const sockets = SOCKET_KINDS.reduce((sum, kind) => sum + growthOf(kind), 0);
+  return [...now].filter(([kind]) => {
+    if (SOCKET_KINDS.includes(kind)) return growthOf(kind) > SOCKETS_ALLOWANCE;
+    // many pools keep an idle timer for each connection
+    return growthOf(kind) > TIMERS_ALLOWANCE + (kind === 'Timeout' ? sockets : 0);
+  });
 }
 
 async function verifyIdleSegments(
