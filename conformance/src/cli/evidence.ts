@@ -37,7 +37,7 @@ const READS = {
   ids: [...ofStores('019'), 'SHARD-316', 'SHARD-287'],
 };
 const OF_SERVICES: readonly Guarantee[] = [
-  { what: 'broken connections are reported', ids: [...ofStores('014'), 'SHARD-210'] },
+  { what: 'broken connections are reported', ids: [...ofStores('014'), ...ofStores('023'), 'SHARD-210'] },
   { what: 'error replies are reported', ids: [...ofStores('015'), 'SHARD-313'] },
   { what: 'data survives a restart of the service', ids: [...ofStores('016'), 'SHARD-303'] },
 ];

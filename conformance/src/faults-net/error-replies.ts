@@ -80,6 +80,38 @@ export function brokenConnections(requests: number): CallFault[] {
   ]);
 }
 
+/** A fault that follows a pause, in which another node writes. */
+interface Interruption extends CallFault {
+  readonly pauseAt: 'beforeRequest' | 'beforeReply';
+  /** The pause lasts until the caller has given up. */
+  readonly isLate: boolean;
+}
+
+const INTERRUPTIONS: readonly (readonly [Interruption['pauseAt'], LinkFault, string])[] = [
+  ['beforeRequest', { how: 'refuse' }, 'the connection broke'],
+  ['beforeRequest', { how: 'cut' }, 'only part of it arrived'],
+  ['beforeRequest', { how: 'drop-reply' }, 'its reply was lost'],
+  ['beforeRequest', { how: 'refuse', http: 503 }, 'it got HTTP 503'],
+  ['beforeRequest', { how: 'delay-request', forMs: 0 }, 'it arrived'],
+  ['beforeReply', { how: 'drop-reply' }, 'it was lost'],
+  ['beforeReply', { how: 'drop-reply', http: 'truncate' }, 'its body was truncated'],
+  ['beforeReply', { how: 'delay', forMs: 0 }, 'it arrived late'],
+];
+
+/** Each kind of fault, after a pause at each request and reply of a call. */
+export function interruptions(requests: number): Interruption[] {
+  return positions(requests).flatMap((nth) =>
+    INTERRUPTIONS.map(([pauseAt, fault, then]) => ({
+      nth,
+      fault,
+      pauseAt,
+      isLate: fault.how === 'delay' && nth === requests,
+      lastsMs: 0,
+      when: `when another node wrote before ${pauseAt === 'beforeReply' ? 'reply' : 'request'} ${nth} of ${requests}, and then ${then}`,
+    })),
+  );
+}
+
 function positions(requests: number): number[] {
   return Array.from({ length: requests }, (_, i) => i + 1).filter(
     (nth) => nth <= FIRST_REQUESTS || nth === Math.ceil(requests / 2) || nth >= requests - 1,

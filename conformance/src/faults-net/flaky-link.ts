@@ -35,4 +35,8 @@ export interface LinkFault {
   readonly http?: number | 'truncate';
   /** @internal Called when `http` takes effect. */
   onHttp?(): void;
+  /** @internal The request waits for this, and is then hit by the fault. */
+  beforeRequest?(): Promise<void>;
+  /** @internal The reply waits for this, and is then hit by the fault. */
+  beforeReply?(): Promise<void>;
 }

@@ -161,6 +161,9 @@ class ProxiedConnection {
   #divert: ((bytes: Buffer) => void) | undefined;
   /** What has been delivered of a reply whose body is to be truncated. */
   #replyHead: Buffer | undefined;
+  /** The fault of a request that is waiting for `beforeRequest`. */
+  #postponed: LinkFault | undefined;
+  #beforeReply: LinkFault['beforeReply'];
 
   constructor(client: Socket, service: Socket, options: ConnectionOptions) {
     this.#client = client;
@@ -221,8 +224,16 @@ class ProxiedConnection {
 
   #onClientData(bytes: Buffer): void {
     if (!this.#inRequest && this.#divert === undefined) {
+      const fault = this.#postponed ?? this.#options.next();
+      if (this.#postponed === undefined && fault?.beforeRequest !== undefined) {
+        this.#postponed = fault;
+        postpone(this.#client, bytes, fault.beforeRequest());
+        return;
+      }
+      this.#postponed = undefined;
       this.#inRequest = true;
-      this.#fault = this.#options.next();
+      this.#fault = fault;
+      this.#beforeReply = fault?.beforeReply;
       this.#replyHead = undefined;
       if (this.#fault?.http !== undefined) this.#beginHttpFault(this.#fault, bytes);
       if (this.#fault?.how === 'delay' || this.#fault?.how === 'delay-request') this.#hold(this.#fault);
@@ -260,6 +271,11 @@ class ProxiedConnection {
 
   #onServiceData(bytes: Buffer): void {
     if (this.#divert !== undefined) return;
+    if (this.#beforeReply !== undefined) {
+      postpone(this.#service, bytes, this.#beforeReply());
+      this.#beforeReply = undefined;
+      return;
+    }
     this.#inRequest = false;
     this.#markReleased(true);
     if (this.#fault?.how === 'drop-reply' || this.#client.destroyed) this.destroy();
@@ -284,4 +300,10 @@ class ProxiedConnection {
     this.#release?.(hasArrived);
     this.#release = undefined;
   }
+}
+
+/** Makes the socket emit these bytes again once `until` has resolved. */
+function postpone(socket: Socket, bytes: Buffer, until: Promise<void>): void {
+  socket.pause().unshift(bytes);
+  void until.then(() => socket.resume());
 }

@@ -25,6 +25,7 @@ export class ObjectClient implements Client {
   readonly #root: string;
   readonly #maxBytes: number;
   readonly #written = new Set<string>([VERSIONED]);
+  #lastCall = new AbortController();
 
   constructor(store: ObjectStore, root: string, { windowBytes = 0, partBytes = MAX_READ_BYTES }: SizeSettings) {
     this.#maxBytes = Math.min(MAX_OBJECT_BYTES, Math.max(windowBytes, partBytes)) + OVERHEAD_BYTES;
@@ -34,25 +35,25 @@ export class ObjectClient implements Client {
 
   async put(key: string, bytes: Uint8Array): Promise<void> {
     this.#written.add(key);
-    await call(`put() of "${key}"`, () => this.#store.put(this.#root + key, bytes, newSignal()));
+    await call(`put() of "${key}"`, () => this.#store.put(this.#root + key, bytes, this.#newSignal()));
   }
 
   async get(key: string, offset: number, length: number): Promise<Uint8Array | undefined> {
     const bytes = await call(`get() of "${key}"`, () =>
-      this.#store.get(this.#root + key, { offset, length }, newSignal()),
+      this.#store.get(this.#root + key, { offset, length }, this.#newSignal()),
     );
     if (bytes === undefined || bytes instanceof Uint8Array) return bytes;
     assert.fail(`get() returned ${shown(bytes)}; it must return bytes, or undefined for a missing object`);
   }
 
   async delete(key: string): Promise<void> {
-    await call(`delete() of "${key}"`, () => this.#store.delete(this.#root + key, newSignal()));
+    await call(`delete() of "${key}"`, () => this.#store.delete(this.#root + key, this.#newSignal()));
   }
 
   async list(prefix: string): Promise<ObjectEntry[]> {
     const entries: ObjectEntry[] = [];
     await call(`list() of "${prefix}"`, async () => {
-      for await (const entry of this.#store.list(this.#root + prefix, newSignal())) entries.push(entry);
+      for await (const entry of this.#store.list(this.#root + prefix, this.#newSignal())) entries.push(entry);
     });
     return entries.map((entry) => {
       if (typeof entry?.key !== 'string' || typeof entry.size !== 'number')
@@ -64,6 +65,11 @@ export class ObjectClient implements Client {
       );
       return { ...entry, key: key.slice(this.#root.length) };
     });
+  }
+
+  /** Aborts the signal of the latest call, as the library does after `requestTimeoutMs`. */
+  abortLastCall(): void {
+    this.#lastCall.abort();
   }
 
   /** Shaped like the key of a part of a segment with the longest id. With the root, it has 250 characters. */
@@ -121,11 +127,12 @@ export class ObjectClient implements Client {
     await call('close()', () => this.#store.close?.());
   }
 
+  #newSignal(): AbortSignal {
+    this.#lastCall = new AbortController();
+    return this.#lastCall.signal;
+  }
+
   #keyOf({ name, hasLongKeys }: Item): string {
     return hasLongKeys ? this.longKey(name, '') : name;
   }
-}
-
-function newSignal(): AbortSignal {
-  return new AbortController().signal;
 }

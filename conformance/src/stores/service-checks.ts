@@ -14,10 +14,12 @@ import { ItemLedger } from '../items/item-ledger.ts';
 import { eventually } from './calls.ts';
 import type { Client } from './client.ts';
 import { type Operation, operationsOf } from './operations.ts';
-import type { Connections, StoreCheck } from './store-check.ts';
+import { contestCalls } from './rival-check.ts';
+import { type Connections, type StoreCheck, shared } from './store-check.ts';
 
 const COMMON = { area: 'faults', timeoutMs: 600_000, isLong: true } as const;
 const RESTART_MS = 60_000;
+const MAX_LATE_MS = 5000;
 
 /** Checks of a store behind a network. */
 export function serviceChecks(series: Series): StoreCheck<Client>[] {
@@ -77,6 +79,19 @@ export function serviceChecks(series: Series): StoreCheck<Client>[] {
         const again = await eventually('the service did not answer after its restart', reconnect, RESTART_MS);
         await ledger.verify(again, 'after a restart of the service');
         note({ storeRestart: 'shown' });
+      },
+    },
+    {
+      ...COMMON,
+      id: `${series}-023`,
+      promise: `${series === 'KV' ? 'keep the condition of a batch()' : 'keep objects whole'}, and match replies to calls, when another node writes during a network fault or before a late reply`,
+      why: 'A client that reconnects and resends has lost its WATCH or transaction, and one that resumes a download joins two objects. A connection that is reused after a timeout delivers the reply to the previous call.',
+      claimed: shared,
+      async run(connections, trial) {
+        const { store, calls } = await connectOnLink(connections, trial);
+        const rival = await connections.open(2, await trial.harness.configOnLink?.());
+        const { requestTimeoutMs = MAX_LATE_MS } = Object(connections.target().config);
+        await contestCalls({ store, rival, series, calls, lateMs: Math.min(requestTimeoutMs, MAX_LATE_MS) });
       },
     },
   ];

@@ -1,0 +1,128 @@
+import assert from 'node:assert/strict';
+import { systemClock } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
+import { type FaultedCalls, interruptions } from '../faults-net/error-replies.ts';
+import { DAMAGED, describeVersion, type Item, METHODS, type Series } from '../items/item.ts';
+import { succeeds } from '../items/item-ledger.ts';
+import { binary, eventually } from './calls.ts';
+import type { Client } from './client.ts';
+import { KeyValueClient, type Write } from './key-value-client.ts';
+import { ObjectClient } from './object-client.ts';
+
+/** The rival may be waiting for a lock that the interrupted call holds. */
+const RIVAL_WAIT_MS = 200;
+const [OLD, RIVAL, OWN] = [1, 2, 3];
+
+/** A call, and another node's write to the same item. */
+interface Contest {
+  prepare?(): Promise<unknown>;
+  call(): Promise<unknown>;
+  rival(): Promise<unknown>;
+  /** @param result `undefined` if the call threw */
+  verify(result: unknown, hasRivalWritten: boolean, when: string): Promise<void>;
+}
+
+interface Setup {
+  readonly store: Client;
+  readonly rival: Client;
+  readonly series: Series;
+  readonly calls: FaultedCalls;
+  /** How long a late reply is held back, unless its call ends earlier. */
+  readonly lateMs: number;
+}
+
+/** Pauses a read and a write at each request and reply, lets a rival write, and then injects each network fault. */
+export async function contestCalls(setup: Setup): Promise<void> {
+  const { store, rival, series, calls, lateMs } = setup;
+  const neighbor = store.fit({ name: 'neighbor', parts: 1, partBytes: 500 });
+  await store.write(neighbor, OLD);
+  let count = 0;
+  for (const contestOf of [writing, reading]) {
+    const prepare = async (): Promise<Contest> => {
+      // a new item each time, because a call that threw may still take effect
+      const item = { ...neighbor, name: `contested-${count++}` };
+      const contest = contestOf(setup, item);
+      await rival.write(item, OLD);
+      await contest.prepare?.();
+      await store.read(neighbor); // reconnects, so that a handshake does not count as a request of the call
+      return contest;
+    };
+    for (const { pauseAt, isLate, ...fault } of interruptions(await calls.countRequests((await prepare()).call))) {
+      const { when } = fault;
+      const stuck = `the store did not work again after a call failed ${when}`;
+      const contest = await eventually(stuck, prepare);
+      let call: Promise<unknown> = Promise.resolve();
+      let paused: Promise<void> | undefined;
+      let rivalWrite: Promise<boolean> | undefined;
+      let nextRead: Promise<number | undefined> | undefined;
+      const pause = async (): Promise<void> => {
+        rivalWrite = succeeds(contest.rival());
+        await settlesWithin(systemClock, RIVAL_WAIT_MS, rivalWrite);
+        if (isLate && store instanceof ObjectClient) store.abortLastCall();
+        if (isLate) await settlesWithin(systemClock, lateMs, succeeds(call));
+        nextRead = store
+          .read(neighbor)
+          .catch((error) => (error instanceof assert.AssertionError ? DAMAGED : undefined));
+      };
+      const result = await calls.run(
+        { ...fault, fault: { ...fault.fault, [pauseAt]: () => (paused = pause()) } },
+        () => {
+          call = contest.call();
+          return call.finally(() => paused);
+        },
+      );
+      const hasRivalWritten = (await rivalWrite) === true;
+      for (const found of [(await nextRead) ?? OLD, await eventually(stuck, () => store.read(neighbor))])
+        assert.ok(found === OLD, `${METHODS[series].read} returned the reply to another call, or no data, ${when}`);
+      await eventually(stuck, () => contest.verify(result, hasRivalWritten, when));
+    }
+  }
+}
+
+/** An object has no condition, so either put may come last. */
+function writing({ store, rival }: Setup, item: Item): Contest {
+  if (store instanceof KeyValueClient && rival instanceof KeyValueClient) return takeover(store, rival, item);
+  return {
+    call: () => store.write(item, OWN).then(() => true),
+    rival: () => rival.write(item, RIVAL),
+    async verify(result, hasRivalWritten, when) {
+      const found = await rival.read(item);
+      const isValid = found === OLD ? result === undefined && !hasRivalWritten : found > OLD;
+      assert.ok(isValid, `put() left ${describeVersion(found)}, which neither node wrote last, ${when}`);
+    },
+  };
+}
+
+/** As in the library, the new owner writes without a condition. Whichever batch comes first, its row must remain. */
+function takeover(store: KeyValueClient, rival: KeyValueClient, { name }: Item): Contest {
+  const [owner, row, mark] = [`${name}-owner`, `${name}-row`, `${name}-mark`];
+  const put = (key: string, version: number): Write => [key, binary(version)];
+  return {
+    prepare: () => rival.batch([put(owner, OLD)]),
+    call: () => store.batch([put(owner, OWN), put(row, OWN), put(mark, OWN)], put(owner, OLD)),
+    rival: () => rival.batch([put(owner, RIVAL), put(row, RIVAL)]),
+    async verify(result, hasRivalWritten, when) {
+      assert.ok(
+        !hasRivalWritten || (await rival.get(row))?.length === RIVAL,
+        `batch() overwrote the data of a new owner although its condition no longer held, ${when}. The client must not resend requests; in ioredis, set autoResendUnfulfilledCommands and enableOfflineQueue to false`,
+      );
+      const isApplied = (await rival.get(mark)) !== undefined;
+      assert.ok(
+        result !== !isApplied,
+        `batch() ${isApplied ? 'returned false but changed a key' : 'resolved but changed nothing'} ${when}; it must throw if it does not know the outcome`,
+      );
+    },
+  };
+}
+
+function reading({ store, rival, series }: Setup, item: Item): Contest {
+  return {
+    call: () => store.read(item),
+    rival: () => rival.write(item, RIVAL),
+    async verify(result = OLD, hasRivalWritten, when) {
+      const { read } = METHODS[series];
+      assert.ok(result === OLD || result === RIVAL, `${read} returned ${describeVersion(Number(result))} ${when}`);
+      assert.ok(!hasRivalWritten || (await store.read(item)) === RIVAL, `${read} kept returning old data ${when}`);
+    },
+  };
+}

@@ -1,0 +1,36 @@
+import { openServiceWorld, runScorecard } from '@robustmq/conformance';
+import { expect, onTestFinished, test } from 'vitest';
+import httpStore, { objectService } from './http-store.ts';
+import { keyValue, objects, sessionService } from './session-store.ts';
+
+async function resultOf(engine, id: string, bug: string, { port, close }): Promise<string> {
+  onTestFinished(close);
+  const open = () =>
+    openServiceWorld(engine, {
+      service: { host: '127.0.0.1', port },
+      settings: ({ host, port }) => ({ address: `${host}:${port}`, bug }),
+      withoutEngine: true,
+    });
+  const { failed, passed } = await runScorecard(engine, { kind: 'engine', open }, { only: [id] });
+  return failed[0]?.error.cause.message ?? (passed.length > 0 ? 'passed' : 'did not run');
+}
+
+test.for([
+  ['KV-023', 'is correct', /^passed/],
+  ['KV-023', 'resends if broken', /batch\(\) overwrote .* before request 2 of 2, and then the connection broke/],
+  ['KV-023', 'resends if late', /batch\(\) overwrote .* before reply 2 of 2, and then it arrived late/],
+  ['KV-023', 'repeats the batch', /batch\(\) returned false but changed a key .* reply 2 of 2/],
+  ['KV-023', 'reuses a connection after giving up', /range\(\) returned the reply to another call.* arrived late/],
+  ['OBJECT-023', 'is correct', /^passed/],
+  ['OBJECT-023', 'resends if broken', /^passed/],
+  ['OBJECT-023', 'reuses a connection after giving up', /get\(\) returned the reply to another call.* arrived late/],
+  ['OBJECT-023', 'reads in two halves', /get\(\) returned partial or wrong data when another node wrote/],
+])('%s judges a client that %s', { timeout: 60_000 }, async ([id, bug, result]) => {
+  expect(await resultOf(id === 'KV-023' ? keyValue : objects, id, bug, await sessionService())).toMatch(result);
+});
+
+test('OBJECT-023 passes an HTTP client that retries and ignores its signal', { timeout: 60_000 }, async () => {
+  const requestTimeoutMs = { type: 'integer', default: 100 };
+  const configSchema = { type: 'object', properties: { ...httpStore.configSchema.properties, requestTimeoutMs } };
+  expect(await resultOf({ ...httpStore, configSchema }, 'OBJECT-023', 'retries', await objectService())).toBe('passed');
+});

@@ -1,0 +1,116 @@
+/**
+ * A service with one line of JSON per request and reply, where a guard lasts as long as its connection. Its clients use
+ * one connection, and have the one bug that their settings name.
+ */
+import { once } from 'node:events';
+import { connect, createServer, type Socket } from 'node:net';
+import { createInterface } from 'node:readline';
+import { storeEngine } from './store-engine.ts';
+
+const TIMEOUT_MS = 1000;
+const hex = (bytes?: Uint8Array): string | null => (bytes === undefined ? null : Buffer.from(bytes).toString('hex'));
+const bytesOf = (text: string | null): Buffer | undefined => (text === null ? undefined : Buffer.from(text, 'hex'));
+
+export async function sessionService() {
+  const rows = new Map<string, string>();
+  const server = createServer({ noDelay: true }, (socket) => {
+    let guard: [string, string | null] | undefined;
+    const commands = {
+      get: (key) => rows.get(key) ?? null,
+      range: (gte, lt) => [...rows].filter(([key]) => key >= gte && key < lt).sort(),
+      guard(key, value) {
+        guard = [key, value];
+        return true;
+      },
+      commit(changes) {
+        const holds = guard === undefined || (rows.get(guard[0]) ?? null) === guard[1];
+        guard = undefined;
+        if (holds) for (const [key, value] of changes) value === null ? rows.delete(key) : rows.set(key, value);
+        return holds;
+      },
+    };
+    onLines(socket, ([name, ...args]) => socket.write(`${JSON.stringify([commands[name](...args)])}\n`));
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  return { port: server.address().port, close: () => void server.close() };
+}
+
+function onLines(socket: Socket, take: (message) => void): void {
+  createInterface(socket.on('error', () => {}))
+    .on('error', () => {})
+    .on(
+      'line',
+      (line) => line.endsWith(']') && line.split('[').length === line.split(']').length && take(JSON.parse(line)),
+    );
+}
+
+function openSession({ address, bug }) {
+  let socket: Socket | undefined;
+  let onReply: ((reply) => void) | undefined;
+  let queue: Promise<unknown> = Promise.resolve();
+  function attempt(request, signal?: AbortSignal) {
+    if (socket?.destroyed !== false) {
+      socket = connect({ host: '127.0.0.1', port: Number(address.split(':')[1]), noDelay: true });
+      onLines(socket, ([reply]) => onReply?.(reply));
+    }
+    const used = socket;
+    const { promise, resolve, reject } = Promise.withResolvers();
+    const broken = () => reject(new Error('broken'));
+    const giveUp = () => {
+      if (bug !== 'reuses a connection after giving up') used.destroy();
+      reject(new Error('late'));
+    };
+    const timer = setTimeout(giveUp, signal === undefined ? TIMEOUT_MS : 60_000);
+    signal?.addEventListener('abort', giveUp);
+    onReply = resolve;
+    used.once('close', broken).write(`${JSON.stringify(request)}\n`);
+    return promise.finally(() => {
+      clearTimeout(timer);
+      used.off('close', broken);
+    });
+  }
+  const send = (request, signal?: AbortSignal) =>
+    attempt(request, signal).catch((error) => {
+      if (bug === `resends if ${error.message}`) return attempt(request);
+      throw error;
+    });
+  const inTurn = (work) => {
+    queue = queue.then(work, work);
+    return queue;
+  };
+  return { send, inTurn, close: () => socket?.destroy() };
+}
+
+export const keyValue = storeEngine('key-value', (config) => {
+  const { send, inTurn, close } = openSession(config);
+  const batch = async (changes, condition) => {
+    if (condition) await send(['guard', hex(condition.key), hex(condition.value)]);
+    return await send(['commit', changes.map(({ key, value }) => [hex(key), hex(value)])]);
+  };
+  return {
+    get: (key) => inTurn(() => send(['get', hex(key)])).then(bytesOf),
+    async range({ gte, lt }) {
+      const rows = await inTurn(() => send(['range', hex(gte), hex(lt)]));
+      return Array.isArray(rows) ? rows.map((row) => row.map(bytesOf)) : [];
+    },
+    batch: (...args) =>
+      inTurn(() => (config.bug === 'repeats the batch' ? batch(...args).catch(() => batch(...args)) : batch(...args))),
+    close,
+  };
+});
+
+export const objects = storeEngine('object-store', (config) => {
+  const { send, inTurn, close } = openSession(config);
+  const get = (key, signal) =>
+    inTurn(() => send(['get', key], signal)).then((text) => bytesOf(text === true ? '' : text));
+  return {
+    put: (key, bytes, signal) => inTurn(() => send(['commit', [[key, hex(bytes)]]], signal)),
+    delete: (key, signal) => inTurn(() => send(['commit', [[key, null]]], signal)),
+    async get(key, _range, signal) {
+      if (config.bug !== 'reads in two halves') return await get(key, signal);
+      const [first, second] = [await get(key, signal), await get(key, signal)];
+      return Buffer.concat([first.subarray(0, 100), second.subarray(100)]);
+    },
+    close,
+  };
+});
