@@ -64,6 +64,9 @@ export class NotClaimed extends Error {}
 /** Thrown if the promise applies but cannot be tested in this run. The message says why, and what would test it. */
 export class NotTested extends NotClaimed {}
 
+/** Ends a check without a result: a time limit has passed, or the service is down. */
+export class Inconclusive extends Error {}
+
 export const NO_RESTART = 'no restart command was given: pass --restart-service CMD';
 export const BYPASSES_CTX_FS =
   'simulated power cuts and disk faults need an engine that does all its I/O through ctx.fs';
@@ -71,11 +74,18 @@ export const BYPASSES_CTX_FS =
 /** A failure with the seed that reproduces it. It differs from the run's seed if the check generates its own seeds. */
 export class FailedWithSeed extends Error {
   readonly seed: number;
+  /** The check got no answer, so it showed neither that the promise is kept nor that it is broken. */
+  readonly isInconclusive: boolean;
 
-  constructor(message: string, seed: number, options: ErrorOptions) {
+  constructor(message: string, seed: number, options: ErrorOptions, isInconclusive = false) {
     super(message, options);
     this.seed = seed;
+    this.isInconclusive = isInconclusive;
   }
+}
+
+export function isInconclusive(failure: unknown): boolean {
+  return failure instanceof FailedWithSeed && failure.isInconclusive;
 }
 
 /**

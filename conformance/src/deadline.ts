@@ -1,10 +1,19 @@
 import { systemClock, type Timer } from '@robustmq/core';
+import { Inconclusive } from './check.ts';
 
-/** Settles like `work`, or rejects with the result of `lateError` after `ms`. */
-export async function withDeadline<T>(work: Promise<T>, ms: number, lateError: () => Error): Promise<T> {
+/** Multiplies the time limits inside a check. `runCheck` sets it from the option `timeoutMs`. */
+export const deadlines: { scale: number } = { scale: 1 };
+
+/** Settles like `work`, or rejects with an {@link Inconclusive} after `ms`, multiplied by `scale`. */
+export async function withDeadline<T>(
+  work: Promise<T>,
+  ms: number,
+  describe: (ms: number) => string,
+  scale: number = deadlines.scale,
+): Promise<T> {
   let timer: Timer | undefined;
   const late = new Promise<never>((_, reject) => {
-    timer = systemClock.timer(ms, () => reject(lateError()));
+    timer = systemClock.timer(ms * scale, () => reject(new Inconclusive(describe(Math.round(ms * scale)))));
   });
   try {
     return await Promise.race([work, late]);

@@ -31,9 +31,13 @@ export function commandFor({ module, config, service, restartService }: CommandO
  * The full command line to rerun one check. It sets ROBUST_CONFORMANCE_EFFORT if that was above 1, since a shorter run
  * might not reach the failure.
  */
-export function rerunCommand(command: string, again: { id: string; seed: number; effort: number }): string {
+export function rerunCommand(
+  command: string,
+  again: { id: string; seed: number; effort: number; timeoutMs?: number | undefined },
+): string {
   const effort = again.effort > 1 ? `ROBUST_CONFORMANCE_EFFORT=${again.effort} ` : '';
-  return `${effort}${command} --only ${again.id} --seed ${again.seed}`;
+  const timeout = again.timeoutMs === undefined ? '' : ` --timeout ${again.timeoutMs / 1000}`;
+  return `${effort}${command}${timeout} --only ${again.id} --seed ${again.seed}`;
 }
 
 /** Quotes any string as a single shell word. */

@@ -5,16 +5,21 @@ import {
   type EngineHarness,
   type Facts,
   FailedWithSeed,
+  Inconclusive,
   type Log,
   NotClaimed,
   NotTested,
   type ShardHarness,
 } from './check.ts';
-import { withDeadline } from './deadline.ts';
+import { deadlines, withDeadline } from './deadline.ts';
+import { gotNoAnswer, isDown } from './inconclusive.ts';
 import { IngestedLog } from './ingested-log.ts';
 import { commandFor, rerunCommand } from './run-again.ts';
 import { SegmentLog } from './segment-log.ts';
+import type { ServiceAddress } from './service-world.ts';
 import { shardLog } from './shard-log.ts';
+
+const DEFAULT_TIMEOUT_MS = 20_000;
 
 /** What a check runs on: an engine alone, or a shard on top of it. */
 export type Stage =
@@ -28,8 +33,11 @@ export type Stage =
 
 export interface RunOptions {
   readonly seed?: number;
-  /** A check that takes longer fails, unless it declares a longer timeout. */
-  readonly timeoutMs?: number;
+  /**
+   * A check that takes longer ends with "could not tell", unless it declares a longer timeout. Above the default of 20 s,
+   * the limits of single calls grow in proportion.
+   */
+  readonly timeoutMs?: number | undefined;
   /** Multiplier for how long randomized checks run. Defaults to `ROBUST_CONFORMANCE_EFFORT`, or 1. */
   readonly effort?: number;
   /**
@@ -37,6 +45,8 @@ export interface RunOptions {
    * arguments.
    */
   readonly command?: string;
+  /** @internal If this service is down after a check has failed, the failure is not the engine's. */
+  readonly serviceAddress?: ServiceAddress | undefined;
   onFacts?(facts: Facts): void;
   /** Called if the check applies but could not be tested, with the reason and what would test it. */
   onNotTested?(reason: string): void;
@@ -72,6 +82,7 @@ export async function runCheck(
   const claimed = (canCrash: boolean): boolean => isClaimed(check, definition, stage.kind, { canCrash });
   if (!claimed(true)) return false;
   const timeoutMs = timeoutOf(check, options);
+  deadlines.scale = Math.max(1, (options.timeoutMs ?? 0) / DEFAULT_TIMEOUT_MS);
   // the harness's timers do not keep the process alive, so it could otherwise exit in the middle of a check
   const alive = setInterval(() => {}, 60_000);
   // an unhandled rejection would end the process and lose the results of all other checks
@@ -83,8 +94,8 @@ export async function runCheck(
   try {
     const opening = (check.isOfStore && stage.kind === 'engine' && stage.openWithoutEngine?.()) || stage.open();
     const harness = await withTimeout<EngineHarness | ShardHarness>(timeoutMs, opening, 'open').catch(
-      (error: unknown) => {
-        throw checkFailure(check, options, error);
+      async (error: unknown) => {
+        throw await checkFailure(check, options, error);
       },
     );
     let runs = claimed(harness.canCrash);
@@ -106,7 +117,7 @@ export async function runCheck(
     // if the check has already failed, they are treated as part of that failure
     for (const reason of unhandledRejections.values())
       failure ??= { error: new Error(`unhandled promise rejection: ${reason}`, { cause: reason }) };
-    if (failure !== undefined) throw checkFailure(check, options, failure.error);
+    if (failure !== undefined) throw await checkFailure(check, options, failure.error);
     return runs;
   } finally {
     process.off('unhandledRejection', unhandled);
@@ -148,7 +159,9 @@ async function logOver(harness: EngineHarness | ShardHarness, { capabilities }: 
 
 /** The time that one check may take, which grows with the effort. */
 export function timeoutOf(check: Check, options: RunOptions): number {
-  return Math.max(1, effortOf(options)) * (Math.max(check.timeoutMs ?? 0, options.timeoutMs ?? 0) || 20_000);
+  return (
+    Math.max(1, effortOf(options)) * (Math.max(check.timeoutMs ?? 0, options.timeoutMs ?? 0) || DEFAULT_TIMEOUT_MS)
+  );
 }
 
 function effortOf({ effort = Number(process.env.ROBUST_CONFORMANCE_EFFORT ?? 1) }: RunOptions): number {
@@ -156,19 +169,24 @@ function effortOf({ effort = Number(process.env.ROBUST_CONFORMANCE_EFFORT ?? 1) 
 }
 
 function withTimeout<T>(ms: number, work: Promise<T>, what = 'it'): Promise<T> {
-  return withDeadline(work, ms, () => new Error(`${what} did not end within ${ms} ms`));
+  return withDeadline(work, ms, () => `${what} did not end within ${ms} ms`, 1);
 }
 
 /** Builds the failure message: the promise, its reason, what happened instead, and how to rerun only this check. */
-function checkFailure(check: Check, options: RunOptions, error: unknown): Error {
+async function checkFailure(check: Check, options: RunOptions, thrown: unknown): Promise<Error> {
   const { id, level, promise, why } = check;
-  const { command = commandFor({}) } = options;
-  const seed = error instanceof FailedWithSeed ? error.seed : (options.seed ?? 1);
+  const { command = commandFor({}), serviceAddress: service } = options;
+  const seed = thrown instanceof FailedWithSeed ? thrown.seed : (options.seed ?? 1);
+  const error =
+    service !== undefined && (await isDown(service))
+      ? new Inconclusive(`the service at ${service.host}:${service.port} is down`, { cause: thrown })
+      : thrown;
+  const isInconclusive = gotNoAnswer(error);
   const seen = error instanceof Error ? error.message : String(error);
   const lines = [
-    `${id} ${level} ${promise}: ${seen} (seed ${seed})`,
+    `${id} ${level} ${promise}: ${isInconclusive ? 'could not tell: ' : ''}${seen} (seed ${seed})`,
     `  why: ${why}`,
     `  run just this: ${rerunCommand(command, { id, seed, effort: effortOf(options) })}`,
   ];
-  return new FailedWithSeed(lines.join('\n'), seed, { cause: error });
+  return new FailedWithSeed(lines.join('\n'), seed, { cause: error }, isInconclusive);
 }

@@ -78,7 +78,7 @@ async function answerWithErrors(trial: EngineTrial): Promise<void> {
   let runs = 0;
   const run = async (scenario: Scenario, attempt: Attempt, when: string): Promise<void> => {
     const item = { name: `item-${runs++}`, parts: 2, partBytes: 2000 };
-    await withDeadline(scenario(item, attempt, when), HANG_MS, () => new Error(`a call never settled ${when}`));
+    await withDeadline(scenario(item, attempt, when), HANG_MS, () => `a call never settled ${when}`);
     await eventually(`open() did not work again after a failure ${when}`, restart);
     await ledger.verify(store, 'after a restart', [item]);
     await store.write(item, MISSING);

@@ -13,6 +13,7 @@ export interface Arguments {
   readonly restartService: string | undefined;
   readonly only: readonly string[] | undefined;
   readonly seed: number;
+  readonly timeoutMs: number | undefined;
   readonly quick: boolean;
   readonly store: boolean;
   /** Number of processes that run the checks. */
@@ -40,6 +41,9 @@ or a path (./src/index.ts, or a folder with a package.json) whose default export
   --store         run only the short checks of a key-value or object store, which otherwise run first
   --only ID       run only this check; repeat the option or use commas for more
   --seed N        seed for all random choices (default 1); a failure prints its seed
+  --timeout SECONDS
+                  time limit of a check (default 20; slow checks have up to 600). The limits of single calls grow
+                  in proportion
   --quick         skip the slow checks
   --jobs N        number of processes that run checks (default: one per core, at most 4); 1 with a service
   --json          print the scorecard as JSON on standard output
@@ -49,7 +53,8 @@ or a path (./src/index.ts, or a folder with a package.json) whose default export
 On Linux, install strace and prlimit to test the syncs and failing writes of a store that opens its own files.
 All files are written to the system's temporary directory. Set TMPDIR=/mnt/disk to choose the disk.
 Exit code: 0 all MUST checks that ran passed; 1 a MUST check failed; 2 the engine, its settings or the command line are
-invalid, the engine ended the process, or nothing ran because the engine claims none of the checks in --only.
+invalid, the engine ended the process, or nothing ran because the engine claims none of the checks in --only; 3 could
+not tell: no MUST failed, but one timed out or found the service down.
 `;
 
 /** @throws UsageError */
@@ -69,6 +74,7 @@ export function parseArguments(words: readonly string[]): Arguments | 'help' | '
     restartService: values['restart-service'],
     only: values.only === undefined ? undefined : idsOf(values.only),
     seed: seedOf(values.seed ?? '1'),
+    timeoutMs: values.timeout === undefined ? undefined : timeoutMsOf(values.timeout),
     store: values.store === true,
     quick: values.quick === true,
     jobs: values.jobs === undefined ? defaultJobs() : jobsOf(values.jobs),
@@ -87,6 +93,7 @@ function parse(words: readonly string[]) {
         'restart-service': { type: 'string' },
         only: { type: 'string', multiple: true },
         seed: { type: 'string' },
+        timeout: { type: 'string' },
         store: { type: 'boolean' },
         quick: { type: 'boolean' },
         jobs: { type: 'string' },
@@ -132,6 +139,16 @@ function jobsOf(text: string): number {
   const jobs = Number(text);
   if (Number.isInteger(jobs) && jobs >= 1 && jobs <= MAX_JOBS) return jobs;
   throw new UsageError(`--jobs ${JSON.stringify(text)} is not a whole number from 1 to ${MAX_JOBS}`);
+}
+
+const MAX_TIMEOUT_SECONDS = 3600;
+
+function timeoutMsOf(text: string): number {
+  const ms = Math.round(Number(text) * 1000);
+  if (ms > 0 && ms <= MAX_TIMEOUT_SECONDS * 1000) return ms;
+  throw new UsageError(
+    `--timeout ${JSON.stringify(text)} is not a number of seconds above 0 and up to ${MAX_TIMEOUT_SECONDS}`,
+  );
 }
 
 function seedOf(text: string): number {

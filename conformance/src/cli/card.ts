@@ -1,7 +1,7 @@
 import { describeEvidence } from './evidence.ts';
 import type { Proof } from './prove.ts';
 import type { Rates } from './rates.ts';
-import { type Failure, inapplicable, nothingRan, type Verdict } from './verdict.ts';
+import { type Failure, inapplicable, outcomeOf, splitFailures, type Verdict } from './verdict.ts';
 
 /** Maximum number of lines printed from a failure's message. */
 const MAX_LINES = 40;
@@ -11,9 +11,13 @@ export function formatCard(proof: Proof, verdict: Verdict): string {
   const { subject, seed, contract, suite, cards, skipped } = proof;
   const { definition } = subject;
   const { placement, append, maxBatchBytes } = definition.capabilities;
+  const [failed, inconclusive] = splitFailures(verdict.failures).map((some) =>
+    some.map(({ id, stage }) => `${stage} ${id}`),
+  );
   const rows: (readonly [string, string])[] = [
     ['passed', passedText(cards, verdict)],
-    ['failed', countAndIds(verdict.failures.map(({ id, stage }) => `${stage} ${id}`))],
+    ['failed', countAndIds(failed)],
+    ...(inconclusive?.length ? [['could not tell', countAndIds(inconclusive)] as const] : []),
     ['not claimed', countAndIds(inapplicable(verdict))],
     ...(skipped.length === 0 ? [] : [['skipped', countAndIds(skipped)] as const]),
     ['durability', `${verdict.durability.claimed} claimed; shown: ${verdict.durability.shown}`],
@@ -46,13 +50,16 @@ export function formatCard(proof: Proof, verdict: Verdict): string {
 export function summaryOf(verdict: Verdict): (readonly [title: string, lines: readonly string[]])[] {
   const { passed, failures, leftOut, proven = [], notTested = [] } = verdict;
   const others = passed.length - proven.flatMap(({ ids }) => ids).length;
-  const remedy = failures.some(({ stage }) => stage === 'store') ? 'fix the store, and run' : 'run';
+  const [failed, inconclusive] = splitFailures(failures);
+  const describe = ({ id, level, promise }: Failure): string => `${id} ${level} ${promise}`;
+  const remedy = failed.some(({ stage }) => stage === 'store') ? 'fix the store, and run' : 'run';
   const sections = {
     Proven: [
       ...proven.map(describeEvidence),
       ...(others === 0 ? [] : [`${proven.length === 0 ? '' : 'other '}checks of the contract (${others})`]),
     ],
-    Failed: failures.map(({ id, level, promise }) => `${id} ${level} ${promise}`),
+    Failed: failed.map(describe),
+    ...(inconclusive.length === 0 ? {} : { 'Could not tell': inconclusive.map(describe) }),
     'Not tested': [
       ...notTested.map(describeEvidence),
       ...(leftOut.length === 0
@@ -84,10 +91,13 @@ function passedText(cards: Proof['cards'], { passed }: Verdict): string {
 
 function conclusionOf(verdict: Verdict): string {
   const { failures, leftOut } = verdict;
-  if (nothingRan(verdict)) return 'Nothing ran: the engine claims none of the checks that were asked for.';
+  const outcome = outcomeOf(verdict);
+  if (outcome === 'nothing ran') return 'Nothing ran: the engine claims none of the checks that were asked for.';
+  if (outcome === 'could not tell')
+    return 'Could not tell: no MUST failed, but a check got no answer. Make sure that the service is up, or raise --timeout. If one call always times out, look for a hang in it.';
   if (failures.some(({ stage }) => stage === 'store'))
     return 'A MUST of the store failed, so the other checks did not run. Fix the first failure, and rerun with --store.';
-  if (failures.some(({ level }) => level === 'MUST')) return 'A MUST failed: do not trust this engine with data.';
+  if (outcome === 'failed') return 'A MUST failed: do not trust this engine with data.';
   const unproven = `the durability "${verdict.durability.claimed}" is NOT proven: see what was not tested.`;
   const isUnproven = verdict.isDurabilityProven === false;
   if (leftOut.length === 0) return isUnproven ? `No MUST failed, but ${unproven}` : 'All MUST passed.';
@@ -97,7 +107,7 @@ function conclusionOf(verdict: Verdict): string {
 
 export function formatFailure(failure: Failure): string {
   return [
-    `FAILED ${failure.stage} ${failure.id} ${failure.level} ${failure.promise}`,
+    `${failure.isInconclusive ? 'COULD NOT TELL' : 'FAILED'} ${failure.stage} ${failure.id} ${failure.level} ${failure.promise}`,
     `  why   ${failure.why}`,
     `  seen  ${shortened(failure.seen).join('\n        ')}`,
     ...failure.at.map((line, i) => `  ${i === 0 ? 'at  ' : '    '}  ${line}`),
@@ -134,7 +144,7 @@ export function ratesRows(rates: Rates): (readonly [string, string])[] {
   ];
 }
 
-function countAndIds(ids: readonly string[]): string {
+function countAndIds(ids: readonly string[] = []): string {
   return ids.length === 0 ? '0' : `${ids.length} (${ids.join(', ')})`;
 }
 

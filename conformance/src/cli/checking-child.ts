@@ -3,7 +3,7 @@
  * disconnects.
  */
 import { type EngineDefinition, systemClock } from '@robustmq/core';
-import { FailedWithSeed } from '../check.ts';
+import { FailedWithSeed, isInconclusive } from '../check.ts';
 import { runScorecard } from '../scorecard.ts';
 import type { Begin, Outcome, SerializedFailure, ToChild } from './child-messages.ts';
 import { reportLeakedResources } from './leaked-resources.ts';
@@ -24,21 +24,22 @@ process.once('disconnect', () => {
   });
 });
 
-async function begin({ url, config, seed }: Begin): Promise<void> {
+async function begin(run: Begin): Promise<void> {
   // the parent has already validated the module's export
-  const { default: definition } = (await import(url)) as { readonly default: EngineDefinition };
-  runContext = { definition, config, url, seed };
+  const { default: definition } = (await import(run.url)) as { readonly default: EngineDefinition };
+  runContext = { ...run, definition };
 }
 
 async function check({ kind, id }: Task): Promise<void> {
-  const { definition, config, url, seed } = runContext;
+  const { definition, config, url, seed, timeoutMs } = runContext;
   const stage = stageOf(kind, { definition, config, url });
-  const { passed, failed, facts, notTested } = await runScorecard(definition, stage, { seed, only: [id] });
+  const { passed, failed, facts, notTested } = await runScorecard(definition, stage, { seed, timeoutMs, only: [id] });
   const [failure] = failed;
   const result = failure === undefined ? (passed.length > 0 ? 'passed' : 'not claimed') : 'failed';
   const reproducingSeed = failure?.error instanceof FailedWithSeed ? failure.error.seed : seed;
   const outcome: Outcome = {
     result,
+    isInconclusive: isInconclusive(failure?.error),
     notTested: notTested?.[0]?.reason,
     facts,
     seen: serializeErrors(failure?.error),

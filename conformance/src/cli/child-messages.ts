@@ -10,11 +10,13 @@ export interface Begin {
   readonly url: string;
   readonly config: Settings;
   readonly seed: number;
+  readonly timeoutMs: number | undefined;
 }
 
 /** A child's answer to a task. */
 export interface Outcome {
   readonly result: 'passed' | 'failed' | 'not claimed';
+  readonly isInconclusive: boolean;
   /** The reason, if the check could not be tested. */
   readonly notTested: string | undefined;
   readonly facts: Facts;

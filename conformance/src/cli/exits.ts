@@ -1,5 +1,5 @@
-export const EXIT_CHECK_FAILED = 1;
 export const EXIT_ERROR = 2;
+export const EXIT_CODES = { passed: 0, failed: 1, 'nothing ran': 2, 'could not tell': 3 } as const;
 export const EXIT_INTERRUPTED = 130;
 
 export const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;

@@ -13,7 +13,7 @@ import { STAGES, type Task, tasksOf } from './stages.ts';
 export interface ParallelRunOptions extends Begin {
   readonly only: readonly string[];
   readonly processes: number;
-  onResult(kind: Stage['kind'], id: string, result: Outcome['result']): void;
+  onResult(kind: Stage['kind'], id: string, result: Outcome['result'], isInconclusive: boolean): void;
 }
 
 const CHILD = new URL(import.meta.url.endsWith('.ts') ? './checking-child.ts' : './checking-child.js', import.meta.url);
@@ -38,7 +38,7 @@ export async function runInProcesses(run: ParallelRunOptions): Promise<Scorecard
           const from = systemClock.monotonic();
           const outcome = await child.check(task);
           done.push({ ...task, outcome, seconds: (systemClock.monotonic() - from) / 1000 });
-          run.onResult(task.kind, task.id, outcome.result);
+          run.onResult(task.kind, task.id, outcome.result, outcome.isInconclusive);
         }
         await child.end();
       }),
@@ -91,7 +91,7 @@ class Child {
   readonly #ended: Promise<never>;
   #activity = 'it was loaded';
 
-  constructor({ url, config, seed }: ParallelRunOptions) {
+  constructor({ url, config, seed, timeoutMs }: ParallelRunOptions) {
     // standard output is reserved for the scorecard
     this.#process = fork(CHILD, [], { stdio: ['ignore', 2, 2, 'ipc'], serialization: 'advanced' });
     this.#ended = new Promise((_, reject) => {
@@ -102,7 +102,7 @@ class Child {
     });
     runningChildren.add(this);
     this.#ended.catch(() => runningChildren.delete(this));
-    this.#send({ url, config, seed });
+    this.#send({ url, config, seed, timeoutMs });
   }
 
   async check(task: Task): Promise<Outcome> {
@@ -135,9 +135,9 @@ class Child {
 }
 
 /** Rebuilds the error that the child threw, except for the classes of its causes. */
-function failureOf({ seen, seed }: Outcome): FailedWithSeed {
+function failureOf({ seen, seed, isInconclusive }: Outcome): FailedWithSeed {
   const [first, ...causes] = seen;
-  const failure = new FailedWithSeed(first?.message ?? '', seed, causesOf(causes));
+  const failure = new FailedWithSeed(first?.message ?? '', seed, causesOf(causes), isInconclusive);
   failure.stack = first?.stack ?? '';
   return failure;
 }

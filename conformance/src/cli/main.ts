@@ -3,7 +3,7 @@ import { describeError, RobustError } from '@robustmq/core';
 import { storeChecksOf } from '../promises.ts';
 import { parseArguments, USAGE, UsageError } from './arguments.ts';
 import { formatCard } from './card.ts';
-import { EXIT_CHECK_FAILED, EXIT_ERROR } from './exits.ts';
+import { EXIT_CODES, EXIT_ERROR } from './exits.ts';
 import { EngineExitedProcessError } from './in-processes.ts';
 import { formatMarkdown } from './markdown.ts';
 import { Progress } from './progress.ts';
@@ -11,7 +11,7 @@ import { type Proof, prove, suiteVersion } from './prove.ts';
 import type { RunRecord } from './run-record.ts';
 import { loadSubject } from './subject.ts';
 import type { Terminal } from './terminal.ts';
-import { judge, nothingRan, type Verdict } from './verdict.ts';
+import { judge, outcomeOf, type Verdict } from './verdict.ts';
 
 /** @returns the exit code */
 export async function command(words: readonly string[], terminal: Terminal, record?: RunRecord): Promise<number> {
@@ -40,6 +40,7 @@ async function run(words: readonly string[], { cwd, stdout, stderr }: Terminal, 
     only,
     record,
     seed: given.seed,
+    timeoutMs: given.timeoutMs,
     quick: given.quick,
     processes: given.jobs,
     // a local disk is not a useful baseline for a service
@@ -51,9 +52,7 @@ async function run(words: readonly string[], { cwd, stdout, stderr }: Terminal, 
   const write = { text: formatCard, json: formatJson, markdown: formatMarkdown }[given.output];
   stdout.write(write(proof, verdict));
   if (given.output !== 'text' && verdict.failures.length > 0) stderr.write(formatCard(proof, verdict));
-  if (nothingRan(verdict)) return EXIT_ERROR;
-  // a failed SHOULD alone does not fail a build
-  return verdict.failures.some(({ level }) => level === 'MUST') ? EXIT_CHECK_FAILED : 0;
+  return EXIT_CODES[outcomeOf(verdict)];
 }
 
 /** Formats the scorecard as JSON. */
@@ -64,6 +63,7 @@ function formatJson(proof: Proof, verdict: Verdict): string {
     engine: { name, version, source: subject.source, capabilities },
     ...rest,
     stages: cards.map(({ stage, passed, seconds }) => ({ stage, passed: passed.length, seconds })),
+    outcome: outcomeOf(verdict),
     ...verdict,
     facts: proof.facts,
   };

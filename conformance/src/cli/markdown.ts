@@ -1,11 +1,11 @@
 import { ratesRows, summaryOf, testedRows } from './card.ts';
 import type { Proof } from './prove.ts';
-import { inapplicable, nothingRan, type Verdict } from './verdict.ts';
+import { inapplicable, outcomeOf, splitFailures, type Verdict } from './verdict.ts';
 
 /** A badge and a table, for a README or the summary of a CI run. */
 export function formatMarkdown(proof: Proof, verdict: Verdict): string {
   const { definition } = proof.subject;
-  const failed = verdict.failures.length;
+  const [failed] = splitFailures(verdict.failures);
   const { leftOut } = verdict;
   const notClaimed = inapplicable(verdict);
   const { counted, color } = badgeOf(verdict);
@@ -15,7 +15,7 @@ export function formatMarkdown(proof: Proof, verdict: Verdict): string {
     ['engine', `${definition.name} ${definition.version}`],
     ...testedRows(proof),
     ['passed', String(verdict.passed.length)],
-    ['failed', failed === 0 ? '0' : verdict.failures.map(({ id, promise }) => `${id} ${promise}`).join('<br>')],
+    ['failed', failed.length === 0 ? '0' : failed.map(({ id, promise }) => `${id} ${promise}`).join('<br>')],
     ['not claimed', notClaimed.length === 0 ? '0' : `${notClaimed.length}: ${notClaimed.join(', ')}`],
     ...(leftOut.length === 0
       ? []
@@ -39,11 +39,11 @@ export function formatMarkdown(proof: Proof, verdict: Verdict): string {
 /** Only a run of the whole suite that proves the declared durability gets a green badge. */
 function badgeOf(verdict: Verdict): { readonly counted: string; readonly color: string } {
   const { passed, failures, leftOut } = verdict;
-  if (nothingRan(verdict)) return { counted: 'nothing ran', color: 'lightgrey' };
-  if (failures.length > 0) {
-    const must = failures.some(({ level }) => level === 'MUST');
-    return { counted: `${failures.length} failed`, color: must ? 'red' : 'yellow' };
-  }
+  const outcome = outcomeOf(verdict);
+  const [{ length: failed }] = splitFailures(failures);
+  if (outcome === 'nothing ran' || outcome === 'could not tell') return { counted: outcome, color: 'lightgrey' };
+  if (failed > 0) return { counted: `${failed} failed`, color: outcome === 'failed' ? 'red' : 'yellow' };
+  if (failures.length > 0) return { counted: `${failures.length} could not tell`, color: 'yellow' };
   if (leftOut.length === 0 && verdict.isDurabilityProven === false)
     return { counted: `${passed.length} passed, durability not proven`, color: 'yellow' };
   if (leftOut.length === 0) return { counted: `${passed.length} passed`, color: 'brightgreen' };

@@ -16,7 +16,8 @@ export class Progress {
     }
     const { stage, id, result, done, of } = step;
     const width = String(of).length;
-    const text = `[${String(done).padStart(width)}/${of}] ${stage} ${id} ${result === 'not claimed' ? 'not claimed or not tested' : result}`;
+    const words = result === 'not claimed' ? 'not claimed or not tested' : result;
+    const text = `[${String(done).padStart(width)}/${of}] ${stage} ${id} ${step.isInconclusive ? 'could not tell' : words}`;
     if (result === 'failed') this.clear();
     this.#line(text, result === 'failed');
   }

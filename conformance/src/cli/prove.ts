@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { ENGINE_API_VERSION, systemClock } from '@robustmq/core';
-import type { Facts } from '../check.ts';
+import { type Facts, isInconclusive } from '../check.ts';
 import { checksOf, currentIds, storeChecksOf } from '../promises.ts';
 import type { Stage } from '../run-check.ts';
 import { runScorecard, type Scorecard } from '../scorecard.ts';
@@ -14,6 +14,8 @@ import { describeTestedPackage, type Tested } from './tested.ts';
 export interface ProveOptions {
   readonly only?: readonly string[] | undefined;
   readonly seed?: number;
+  /** The time limit of a check, as for `runCheck`. */
+  readonly timeoutMs?: number | undefined;
   /** Skips the checks that declare a long timeout. */
   readonly quick?: boolean;
   readonly rates?: boolean;
@@ -33,6 +35,8 @@ export type Step =
       readonly stage: Stage['kind'];
       readonly id: string;
       readonly result: Result;
+      /** The result is `failed` because the check could not tell. */
+      readonly isInconclusive?: boolean;
       readonly done: number;
       readonly of: number;
     }
@@ -45,6 +49,7 @@ export interface Proof {
   readonly subject: Subject;
   readonly tested: Tested;
   readonly seed: number;
+  readonly timeoutMs?: number | undefined;
   /** Versions of the contract, and of this suite. */
   readonly contract: number;
   readonly suite: string;
@@ -58,7 +63,7 @@ export interface Proof {
 
 /** Tests the author's store, the engine alone and the engine under a shard, and then measures its throughput. */
 export async function prove(subject: Subject, options: ProveOptions = {}): Promise<Proof> {
-  const { seed = 1, processes = 1, onStep = () => {}, record } = options;
+  const { seed = 1, processes = 1, onStep = () => {}, record, timeoutMs } = options;
   const { definition, config, url } = subject;
   const from = systemClock.monotonic();
   const checks = checksOf(definition);
@@ -70,16 +75,18 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
   const tasks = [...ofStore.map((id) => ({ kind: 'engine', id })), ...tasksOf(selected)];
   record?.planned(tasks);
   let done = 0;
-  const onResult = (stage: Stage['kind'], id: string, result: Result): void => {
+  const onResult = (stage: Stage['kind'], id: string, result: Result, isInconclusive: boolean): void => {
     record?.finished(stage, id, result);
-    onStep({ kind: 'result', stage, id, result, done: ++done, of: tasks.length });
+    onStep({ kind: 'result', stage, id, result, isInconclusive, done: ++done, of: tasks.length });
   };
   const runStage = (kind: Stage['kind'], only: readonly string[]): Promise<Scorecard> =>
     runScorecard(definition, stageOf(kind, subject), {
       seed,
+      timeoutMs,
+      serviceAddress: subject.service?.address,
       only,
       onStart: (id) => record?.started(`${kind} ${id}`),
-      onResult: (id, result) => onResult(kind, id, result),
+      onResult: (id, result, error) => onResult(kind, id, result, isInconclusive(error)),
     });
   const store = await runStage('engine', ofStore);
   // on a faulty store, most other checks would fail too, with messages that do not name the cause
@@ -92,7 +99,7 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
     url !== undefined &&
     subject.service === undefined &&
     subject.restartService === undefined
-      ? await runInProcesses({ url, config, seed, only, processes, onResult })
+      ? await runInProcesses({ url, config, seed, timeoutMs, only, processes, onResult })
       : await runSequentially((kind) => runStage(kind, only));
   const cards = others.map((card) => (card.stage === store.stage ? joined(store, card) : card));
   const hasRates = options.rates === true && isStoreSound;
@@ -105,6 +112,7 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
     subject,
     tested: describeTestedPackage(subject),
     seed,
+    timeoutMs,
     contract: ENGINE_API_VERSION,
     suite: suiteVersion(),
     cards,

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
-import { NotTested, type ServiceControl } from '../check.ts';
+import { Inconclusive, NotTested, type ServiceControl } from '../check.ts';
 import type { ServiceAddress } from '../service-world.ts';
 
 const DAYS_PLACEHOLDER = '{days}';
@@ -54,7 +54,9 @@ async function runInShell(command: string): Promise<void> {
     const [code, signal] = (await once(child, 'exit')) as [number | null, string | null];
     if (code === 0) return;
     const text = (await readFile(outputPath, 'utf8')).trim().slice(-SHOWN_CHARS);
-    throw new Error(`the command of --restart-service ended with ${signal ?? code}: ${text === '' ? command : text}`);
+    throw new Inconclusive(
+      `the command of --restart-service ended with ${signal ?? code}: ${text === '' ? command : text}`,
+    );
   } finally {
     await output.close();
     await rm(dir, { recursive: true });

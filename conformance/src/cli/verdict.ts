@@ -1,5 +1,5 @@
 import { describeError, isStorageError, RobustError } from '@robustmq/core';
-import { type Facts, FailedWithSeed } from '../check.ts';
+import { type Facts, FailedWithSeed, isInconclusive } from '../check.ts';
 import { allChecks, checksOf } from '../promises.ts';
 import { commandFor, rerunCommand } from '../run-again.ts';
 import { type Summary, summarize } from './evidence.ts';
@@ -18,6 +18,8 @@ export interface Failure {
   readonly at: readonly string[];
   /** The command that reruns only this check. */
   readonly run: string;
+  /** The check timed out or found the service down, so the promise is neither proven nor broken. */
+  readonly isInconclusive?: boolean;
 }
 
 /** The overall result of a run. */
@@ -66,9 +68,17 @@ export function judge(proof: Proof): Verdict & Summary {
   };
 }
 
-/** True if the engine claims none of the selected checks, so the run says nothing about it. */
-export function nothingRan({ passed, failures }: Verdict): boolean {
-  return passed.length + failures.length === 0;
+/** A SHOULD does not decide the outcome. Nothing runs if the engine claims none of the selected checks. */
+export function outcomeOf({ passed, failures }: Verdict): 'passed' | 'failed' | 'could not tell' | 'nothing ran' {
+  if (passed.length + failures.length === 0) return 'nothing ran';
+  const musts = failures.filter(({ level }) => level === 'MUST');
+  if (musts.length === 0) return 'passed';
+  return musts.every((failure) => failure.isInconclusive) ? 'could not tell' : 'failed';
+}
+
+/** Separates the checks that showed a broken promise from those that could not tell. */
+export function splitFailures(failures: readonly Failure[]): [failed: Failure[], inconclusive: Failure[]] {
+  return [failures.filter((each) => !each.isInconclusive), failures.filter((each) => each.isInconclusive)];
 }
 
 /** The checks that do not apply to the engine. */
@@ -88,10 +98,11 @@ function failureOf(proof: Proof, stage: string, id: string, error: Error): Failu
     seen: messagesOf(cause),
     at: relevantFrames(cause, proof.subject.url),
     run: rerunCommandOf(proof, id, error),
+    isInconclusive: isInconclusive(error),
   };
 }
 
-function rerunCommandOf({ subject, seed }: Proof, id: string, error: Error): string {
+function rerunCommandOf({ subject, seed, timeoutMs }: Proof, id: string, error: Error): string {
   const command = commandFor({
     module: subject.module,
     config: subject.configFile,
@@ -102,6 +113,7 @@ function rerunCommandOf({ subject, seed }: Proof, id: string, error: Error): str
     id,
     // a check that generates its own seeds reports the one that failed
     seed: error instanceof FailedWithSeed ? error.seed : seed,
+    timeoutMs,
     effort: Number(process.env.ROBUST_CONFORMANCE_EFFORT ?? 1),
   });
 }
@@ -118,11 +130,8 @@ function messagesOf(error: Error): string {
 
 /** The message, plus the details that a RobustError carries. */
 export function messageOf(error: Error): string {
-  return error instanceof RobustError ? `${describeError(error)}${outcomeOf(error)}` : error.message;
-}
-
-function outcomeOf(error: unknown): string {
-  return isStorageError(error) ? ` [outcome ${error.outcome}]` : '';
+  if (!(error instanceof RobustError)) return error.message;
+  return `${describeError(error)}${isStorageError(error) ? ` [outcome ${error.outcome}]` : ''}`;
 }
 
 function describeDurabilityShown(proof: Proof, failures: readonly Failure[]): string {
@@ -130,7 +139,8 @@ function describeDurabilityShown(proof: Proof, failures: readonly Failure[]): st
   if (durability === 'none') return 'n/a: it promises no durability';
   const durable = allChecks.filter(({ area }) => DURABILITY_AREAS.has(area)).map(({ id }) => id);
   const broken = unique(failures.map(({ id }) => id).filter((id) => durable.includes(id)));
-  if (broken.length > 0) return `NOT shown: ${broken.join(', ')} failed`;
+  if (broken.length > 0)
+    return `NOT shown: ${broken.join(', ')} ${failures.every((each) => each.isInconclusive) ? 'could not tell' : 'failed'}`;
   const { crashPoints, kills, storeKills, tracedWrites } = proof.facts;
   const rounds = typeof kills === 'object' ? kills.rounds : storeKills;
   const ran = proof.cards.flatMap(({ passed }) => passed).filter((id) => durable.includes(id)).length;

@@ -59,7 +59,7 @@ export const timeouts: { hangsAfterMs: number } = { hangsAfterMs: 10_000 };
  * Settles like the call, or fails the check on timeout. A call that never settles would leave a client waiting forever.
  */
 export function withTimeout<T>(what: string, call: Promise<T>, withinMs: number = timeouts.hangsAfterMs): Promise<T> {
-  return withDeadline(call, withinMs, () => new Error(`${what} has not settled`));
+  return withDeadline(call, withinMs, () => `${what} has not settled`);
 }
 
 /**

@@ -111,7 +111,7 @@ export class ItemProcess {
     const command: Command = { id: this.#waiting.size, name, args };
     const answered = new Promise<Answer>((resolve) => this.#waiting.set(command.id, resolve));
     this.#process.send(command, () => {}); // a failed send shows as an ended process
-    const late = (): Error => new Error(`${name} did not end within ${COMMAND_TIMEOUT_MS} ms`);
+    const late = (ms: number): string => `${name} did not end within ${ms} ms`;
     const answer = await withDeadline(Promise.race([answered, this.#ended]), COMMAND_TIMEOUT_MS, late);
     if (answer instanceof Error) throw answer;
     if ('error' in answer) throw new Error(answer.error);

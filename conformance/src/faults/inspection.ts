@@ -13,6 +13,7 @@ import {
 import type { DiskImage } from '@robustmq/core/testing';
 import { parseBatches, type Stored } from '../batches.ts';
 import type { EngineFactory } from '../check.ts';
+import { Inconclusive } from '../check.ts';
 import { withDeadline } from '../deadline.ts';
 import { writeImage } from './write-image.ts';
 
@@ -53,7 +54,7 @@ export class FailedCall {
 
   constructor(error: unknown) {
     this.error = error;
-    this.code = isStorageError(error) ? error.code : error instanceof HangError ? 'no end' : 'no StorageError';
+    this.code = isStorageError(error) ? error.code : error instanceof Inconclusive ? 'no end' : 'no StorageError';
     this.message = `${this.code} (${error instanceof Error ? error.message : String(error)})`;
   }
 
@@ -199,8 +200,6 @@ async function indexMismatch(
 
 const READ_BYTES = 64 * 1024;
 
-class HangError extends Error {}
-
 function withHangTimeout<T>(work: Promise<T>): Promise<T> {
-  return withDeadline(work, HANG_TIMEOUT_MS, () => new HangError(`a call did not end within ${HANG_TIMEOUT_MS} ms`));
+  return withDeadline(work, HANG_TIMEOUT_MS, (ms) => `a call did not end within ${ms} ms`);
 }

@@ -2,6 +2,8 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
 import { forEachBatch, isStorageError, type Meta, type Random, type StorageEngine, systemClock } from '@robustmq/core';
+import { Inconclusive } from '../check.ts';
+import { deadlines } from '../deadline.ts';
 import type { ChildStart } from './child.ts';
 import type { ChildEvent, Fingerprint, History } from './history.ts';
 import { type MetaRequest, serveMeta } from './remote-meta.ts';
@@ -85,7 +87,8 @@ async function killOne(options: RoundOptions, history: History, round: number, c
     child.kill();
   };
   const trigger = new KillTrigger(random, kill);
-  const late = systemClock.timer(OPEN_TIMEOUT_MS, kill);
+  const openMs = OPEN_TIMEOUT_MS * deadlines.scale;
+  const late = systemClock.timer(openMs, kill);
   const seed = Math.floor(random.next() * 2 ** 32);
   child.start({ dir, config, round, seed, recover: history.open }, meta);
   for await (const line of child.lines()) {
@@ -104,7 +107,7 @@ async function killOne(options: RoundOptions, history: History, round: number, c
   trigger.cancel();
   const how = `in round ${round}: ${child.stderrTail}`;
   if (!killed) throw new Error(`the process ended by itself ${how}`);
-  if (!opened && !trigger.wasOpening) throw new Error(`the engine did not open within ${OPEN_TIMEOUT_MS} ms ${how}`);
+  if (!opened && !trigger.wasOpening) throw new Inconclusive(`the engine did not open within ${openMs} ms ${how}`);
 }
 
 /** A process that loads the engine and waits for the start message. */

@@ -3,7 +3,7 @@ import { setTimeout } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { systemClock } from '@robustmq/core';
 import { errorMessage } from '@robustmq/core/internal';
-import { withDeadline } from '../deadline.ts';
+import { deadlines, withDeadline } from '../deadline.ts';
 
 /** Shorter than the timeout of a check, whose message does not name the method. */
 const CALL_TIMEOUT_MS = 15_000;
@@ -19,12 +19,12 @@ export function call<T>(what: string, method: () => T | Promise<T>): Promise<T> 
   const result = (async () => await method())().catch((cause: unknown) => {
     throw new Error(`${what} threw: ${errorMessage(cause)}`, { cause });
   });
-  return withDeadline(result, CALL_TIMEOUT_MS, () => new Error(`${what} did not end within ${CALL_TIMEOUT_MS} ms`));
+  return withDeadline(result, CALL_TIMEOUT_MS, (ms) => `${what} did not end within ${ms} ms`);
 }
 
 /** Repeats a call while the store recovers from a fault. A wrong result is not retried. */
 export async function eventually<T>(failure: string, method: () => Promise<T>, ms: number = RECOVERY_MS): Promise<T> {
-  for (const deadline = systemClock.monotonic() + ms; ; await setTimeout(RETRY_MS))
+  for (const deadline = systemClock.monotonic() + ms * deadlines.scale; ; await setTimeout(RETRY_MS))
     try {
       return await method();
     } catch (cause) {

@@ -64,13 +64,13 @@ export async function contestCalls(setup: Setup): Promise<void> {
           .read(neighbor)
           .catch((error) => (error instanceof assert.AssertionError ? DAMAGED : undefined));
       };
-      const result = await calls.run(
-        { ...fault, fault: { ...fault.fault, [pauseAt]: () => (paused = pause()) } },
-        () => {
-          call = contest.call();
-          return call.finally(() => paused);
-        },
-      );
+      const interrupted = { ...fault, fault: { ...fault.fault, [pauseAt]: () => (paused = pause()) } };
+      const result = await calls.run(interrupted, async () => {
+        call = contest.call();
+        await succeeds(call);
+        await paused; // the end of this function releases the reply
+        return await call;
+      });
       const hasRivalWritten = (await rivalWrite) === true;
       for (const found of [(await nextRead) ?? OLD, await eventually(stuck, () => store.read(neighbor))])
         assert.ok(found === OLD, `${METHODS[series].read} returned the reply to another call, or no data, ${when}`);

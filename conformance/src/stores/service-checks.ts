@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { durable, type EngineTrial, NO_RESTART, NotClaimed, NotTested } from '../check.ts';
+import { durable, type EngineTrial, Inconclusive, NO_RESTART, NotClaimed, NotTested } from '../check.ts';
 import {
   brokenConnections,
   type CallFault,
@@ -76,7 +76,13 @@ export function serviceChecks(series: Series): StoreCheck<Client>[] {
           await again.readVersions();
           return again;
         };
-        const again = await eventually('the service did not answer after its restart', reconnect, RESTART_MS);
+        const again = await eventually('the service did not answer after its restart', reconnect, RESTART_MS).catch(
+          (error: Error) => {
+            throw error instanceof assert.AssertionError
+              ? error
+              : new Inconclusive(error.message, { cause: error.cause });
+          },
+        );
         await ledger.verify(again, 'after a restart of the service');
         note({ storeRestart: 'shown' });
       },

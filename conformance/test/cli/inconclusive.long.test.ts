@@ -1,0 +1,97 @@
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { fileURLToPath } from 'node:url';
+import { checks, openWorld, runCheck, settingsOf } from '@robustmq/conformance';
+import memory from '@robustmq/engine-memory';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { command } from '../../src/cli/main.ts';
+import { withTimeout } from '../../src/faults-io/ledger.ts';
+import { pause } from '../../src/resources.ts';
+import { emptyFolder, modifiedEngineSource } from './engines.ts';
+
+const HANGS = modifiedEngineSource('', 'engine.list = () => new Promise(() => {});');
+const REMOTE = `export { default } from ${JSON.stringify(fileURLToPath(new URL('../stores/remote.ts', import.meta.url)))};`;
+
+async function run(source: string, ...flags: string[]) {
+  await using folder = await emptyFolder();
+  await folder.write('engine.mjs', source);
+  await folder.write('service.json', JSON.stringify({ path: folder.dir, address: '{host}:{port}' }));
+  const output = { stdout: '', stderr: '' };
+  const stream = (name) => ({ write: (text) => (output[name] += text) });
+  const terminal = { cwd: folder.dir, stdout: stream('stdout'), stderr: stream('stderr') };
+  return { code: await command(['./engine.mjs', ...flags], terminal), ...output };
+}
+
+describe('a check that gets no answer', { timeout: 60_000 }, () => {
+  it('could not tell, in the text and the exit code', async () => {
+    const { code, stdout, stderr } = await run(HANGS, '--only', '53,141', '--timeout', '0.5');
+    expect(stdout).toMatch(/^COULD NOT TELL engine SHARD-053 .*did not end within 500 ms.* --timeout 0.5 --only/s);
+    expect(stdout).toMatch(/^Could not tell: no MUST failed/m);
+    expect(stdout).not.toMatch(/do not trust|FAILED/);
+    expect(stderr).toContain('SHARD-053 could not tell');
+    expect(code).toBe(3);
+  });
+
+  it('has a gray badge', async () => {
+    const { stdout } = await run(HANGS, '--only', '53', '--timeout', '0.2', '--markdown');
+    expect(stdout).toContain('could%20not%20tell-lightgrey');
+  });
+
+  it('is no pass in the JSON, also from a child process', async () => {
+    const only = '1,2,10,11,50,53,70,71,141';
+    const { code, stdout } = await run(HANGS, '--only', only, '--jobs', '2', '--timeout', '3', '--json');
+    const card = JSON.parse(stdout);
+    expect(card).toMatchObject({ outcome: 'could not tell', allMustPassed: false });
+    expect(card.failures).toContainEqual(
+      expect.objectContaining({ id: 'SHARD-053', isInconclusive: true, seen: 'it did not end within 3000 ms' }),
+    );
+    expect(code).toBe(3);
+  });
+
+  it('does not hide a broken promise', async () => {
+    const source = modifiedEngineSource(
+      '',
+      'engine.list = () => new Promise(() => {}); engine.ingest = async () => ({});',
+    );
+    const { code, stdout } = await run(source, '--only', '53,60', '--timeout', '0.5');
+    expect(stdout).toMatch(/^COULD NOT TELL engine SHARD-053.*^FAILED engine SHARD-060.*do not trust/ms);
+    expect(code).toBe(1);
+  });
+
+  it('could not tell after a timeout of the driver', async () => {
+    const source = modifiedEngineSource('', "throw new DOMException('no reply', 'TimeoutError');");
+    expect((await run(source, '--only', '53')).code).toBe(3);
+  });
+
+  it.each([
+    ['refuses connections', 3],
+    ['closes each connection', 3],
+    ['is up, but speaks another protocol', 1],
+  ])('ends on a service that %s with exit code %i', async (how, expected) => {
+    const server = createServer((socket) => {
+      socket.on('error', () => {}).on('data', () => socket.end('what?\n'));
+      if (how === 'closes each connection') socket.end();
+    }).listen(0, '127.0.0.1');
+    onTestFinished(() => void server.close());
+    await once(server, 'listening');
+    const service = `127.0.0.1:${server.address().port}`;
+    if (how === 'refuses connections') server.close();
+    const { code, stdout } = await run(REMOTE, '--config', 'service.json', '--service', service, '--only', 'KV-001');
+    expect(stdout.includes(`the service at ${service} is down`)).toBe(expected === 3);
+    expect(code).toBe(expected);
+  });
+});
+
+describe('the time limit', () => {
+  it('extends the limits of single calls', async () => {
+    const check = { ...checks[0], claimed: undefined, run: () => withTimeout('a call', pause(100), 10) };
+    const stage = { kind: 'engine', open: () => openWorld(memory, { config: settingsOf(memory) }) } as const;
+    expect(await runCheck(check, memory, stage, { timeoutMs: 3_600_000 })).toBe(true);
+    await expect(runCheck(check, memory, stage)).rejects.toThrow('could not tell: a call has not settled');
+  });
+
+  it.each(['0', '', '1m', '3601'])('cannot be %j', async (seconds) => {
+    const { code, stderr } = await run(HANGS, '--timeout', seconds);
+    expect([code, stderr]).toEqual([2, expect.stringContaining('is not a number of seconds')]);
+  });
+});
