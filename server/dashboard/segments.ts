@@ -37,7 +37,8 @@ export function Segments({ topic, altered }: AlterProps): View {
     '#Node': ({ owner }) => owner,
     '#Start': ({ start }) => count(start),
     '#End': ({ end }) => count(end),
-    'Segments, oldest first': ({ blocks, error }) => (error ? note(error, 'bad') : h(SegmentBar, { blocks })),
+    '#Segments': ({ liveCount }) => count(liveCount),
+    'Oldest first': ({ blocks, error }) => (error ? note(error, 'bad') : h(SegmentBar, { blocks })),
   });
   const shard = layout.shards.find(({ segments }) => segments !== undefined);
   const turnShards = (skip: number): void => setPage({ skip, shard: skip, skipSegments: 0 });
@@ -50,6 +51,7 @@ export function Segments({ topic, altered }: AlterProps): View {
     shard &&
       card(
         `Segments of shard ${shard.index}`,
+        shard.liveCount !== undefined && note(countsText(shard.liveCount, shard.segmentCount)),
         segmentTable(shard, engines, layout.now),
         pager(page.skipSegments, SEGMENTS_PER_PAGE, shard.segmentCount, turnSegments),
       ),
@@ -63,6 +65,11 @@ function SegmentBar({ blocks }: Pick<Shard, 'blocks'>): View {
   );
   const where = [...new Set(blocks.map(({ instance }) => instance))].join(', ');
   return h('div', { class: 'strip', role: 'img', 'aria-label': where ? `Segments on ${where}` : 'Empty' }, drawn);
+}
+
+function countsText(live: number, listed: number): string {
+  const others = ` Also listed: ${count(listed - live)} (local copies of archived segments, and empty, lost or deleted ones).`;
+  return `Segments with records: ${count(live)}.${listed > live ? others : ''}`;
 }
 
 function segmentTable({ segments = [] }: Shard, engines: Engines['engines'], now: number): View {
@@ -109,7 +116,7 @@ function Moves({ topic, altered, engines, layout, mayAlter }: MovesProps): View 
     note(
       segments === 0
         ? 'No segments are waiting to move.'
-        : `Segments still to move: ${count(segments)}, ${size(bytes)}.`,
+        : `Segments still to move: ${count(segments)} (${size(bytes)}).`,
     ),
     failure &&
       note(

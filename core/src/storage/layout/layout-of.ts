@@ -87,16 +87,18 @@ function* listShard(log: ShardLog, page: LayoutQuery['segments']): Generator<und
   const segments = index === page.shard ? all.reverse().slice(page.skip, page.skip + page.limit) : undefined;
   const error = log.unavailable?.message;
   const blocks: { instance: string; bytes: number }[] = [];
+  let liveCount = 0;
   for (const { instance, bytes, state } of live) {
     yield;
     if (state === 'LOST') continue;
+    if (bytes > 0) liveCount++;
     const last = blocks.at(-1);
     const joins = live.length > MAX_BLOCKS && (last?.instance === instance || blocks.length === MAX_BLOCKS);
     if (joins && last !== undefined) last.bytes += bytes;
     else blocks.push({ instance, bytes });
   }
   const listed = segments && { segments: segments.map(describeSegments(log)) };
-  return { index, start, end, error, blocks, segmentCount: all.length, ...listed };
+  return { index, start, end, error, blocks, segmentCount: all.length, liveCount, ...listed };
 }
 
 function openRowOf({ open }: ShardLog): SegmentRow[] {

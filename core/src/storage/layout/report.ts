@@ -63,7 +63,10 @@ export interface ShardLayout {
   readonly error?: string | undefined;
   /** Its segments, oldest first. If there are many, adjacent ones on the same instance are one block. */
   readonly blocks: readonly { readonly instance: string; readonly bytes: number }[];
+  /** The length of the list of segments, which includes local copies and empty, lost and deleted segments. */
   readonly segmentCount: number;
+  /** The segments that `InstanceLayout.segments` counts. Older nodes do not send it. */
+  readonly liveCount?: number;
   /** Only for the shard that the query names. */
   readonly segments?: readonly SegmentInfo[];
 }
