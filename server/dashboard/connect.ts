@@ -52,15 +52,22 @@ const NODE_SETTING = /^(admin|cluster|meta)\./;
 const TRANSPORT_SUFFIX = /(-(remoting|ws|tls|quic))+$/;
 const LOOPBACK = /^(127\.|::1$|localhost$)/;
 
-/** Starts open on a node without topics. It asks only once, so that it does not close after the first example. */
-export function Connect({ listeners, isCluster }: Pick<Events['status'], 'listeners' | 'isCluster'>): View {
+interface ConnectProps extends Pick<Events['status'], 'listeners' | 'isCluster' | 'ready'> {
+  readonly children?: View;
+}
+
+/**
+ * Open and above its children on a node without topics, otherwise closed and below them. It asks only once, so that it
+ * does not close after the first example.
+ */
+export function Connect({ listeners, isCluster, ready, children }: ConnectProps): View {
   const [open, setOpen] = useState(false);
   useEffect(() => {
     call<UsageJson>('GET', url(['usage'], { limit: 1 })).then(
       ({ total }) => setOpen(total === 0),
       () => setOpen(false),
     );
-  }, []);
+  }, [ready]);
   const forClients = listeners.filter(({ setting }) => !NODE_SETTING.test(setting));
   const nameOf = ({ protocol }: Listener): string => protocol.replace(TRANSPORT_SUFFIX, '');
   const names = new Set([...BUILT_IN.keys(), ...forClients.map(nameOf)]);
@@ -80,7 +87,9 @@ export function Connect({ listeners, isCluster }: Pick<Events['status'], 'listen
           ),
         ];
   const summary = h('summary', null, h('b', null, TITLE));
-  return h('section', { 'aria-label': TITLE }, h('details', { open }, summary, content));
+  // a starting node has not opened its listeners yet
+  const section = ready && h('section', { 'aria-label': TITLE }, h('details', { open }, summary, content));
+  return [open && section, children, !open && section];
 }
 
 function protocolHelp(name: string, listeners: readonly Listener[]): View {

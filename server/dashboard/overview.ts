@@ -1,18 +1,21 @@
 import { h } from 'preact';
 import { useContext, useMemo } from 'preact/hooks';
 import type { ClusterSummaryJson } from '../src/features/cluster/cluster-routes.ts';
+import type { EnginesJson, UsageJson } from '../src/features/cost/usage-routes.ts';
 import type { Events } from '../src/features/dashboard/event-routes.ts';
 import type { Point } from '../src/features/dashboard/history.ts';
-import { url, useJson } from './api.ts';
+import { url, useJson, useOnce } from './api.ts';
 import { Chart, type ChartProps } from './chart.ts';
 import { nodeTable } from './cluster-nodes.ts';
 import { Connect } from './connect.ts';
 import { count, duration, size } from './format.ts';
-import { card, note, type Tone, type View, whenLoaded } from './layout.ts';
-import { type Live, LiveContext } from './live.ts';
+import { card, figures, note, type Tone, type View, whenLoaded } from './layout.ts';
+import { type Live, LiveContext, useNow } from './live.ts';
 import { MemoryCard } from './memory.ts';
 import { LargestBacklogs } from './queues.ts';
 import { BackupCard } from './snapshot.ts';
+
+const MINUTE_MS = 60_000;
 
 export function Overview(): View {
   const { status, isLost, points } = useContext(LiveContext);
@@ -23,13 +26,12 @@ export function Overview(): View {
   const listeners = status.listeners.map(({ protocol, host, port }) => `${protocol} ${host}:${port}`);
   return [
     h('h1', null, `Node ${status.nodeId}`),
-    !isLost && card('Needs attention', attention(status)),
-    // a starting node has not opened its listeners yet
-    status.ready && h(Connect, status),
+    !isLost && attention(status),
+    h(Figures, { point: isLost ? undefined : points?.at(-1) }),
+    h(Connect, status, h('div', { class: 'grid' }, charts)),
     status.isCluster && h(Cluster, null),
-    !isLost && h(BackupCard, null),
     h(LargestBacklogs, null),
-    h('div', { class: 'grid' }, charts),
+    !isLost && h(BackupCard, null),
     h(MemoryCard, null),
     note([`RobustMQ ${status.version}`, `up for ${duration(status.uptimeMs)}`, ...listeners].join(' · ')),
   ];
@@ -41,6 +43,30 @@ export function statusBadge({ status, isLost }: Live): readonly [text: string, k
   if (status === undefined) return ['Connecting', 'muted'];
   if (!status.ready) return ['Not ready', 'bad'];
   return status.warnings.length === 0 ? ['Ready', 'good'] : ['Ready, with warnings', 'warn'];
+}
+
+function Figures({ point }: { readonly point: Point | undefined }): View {
+  // counting the stored bytes reads all segments, so the address changes only once a minute
+  const stored = useOnce<EnginesJson>('GET', url(['engines'], { stored: Math.floor(useNow() / MINUTE_MS) })).data;
+  const topics = useJson<UsageJson>(url(['usage'], { limit: 1 })).data?.total;
+  const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
+  const builtIn = point && [
+    point.mqttConnections,
+    point.kafkaConnections,
+    point.amqpConnections,
+    point.rocketmqConnections,
+  ];
+  return figures({
+    'Records/s': count(point?.writtenRecords),
+    'Written/s': size(point?.writtenBytes),
+    'Read/s': size(point?.readBytes),
+    Connections: count(builtIn && sum([...builtIn, ...Object.values(point.plugInConnections ?? {})])),
+    Topics: count(topics),
+    Stored: [
+      size(stored && sum(stored.engines.map(({ storedBytes = 0 }) => storedBytes))),
+      stored?.silent && h('small', null, 'incomplete'),
+    ],
+  });
 }
 
 function chartsOf(plugIns: readonly string[]): ChartProps[] {
@@ -71,12 +97,13 @@ function chartsOf(plugIns: readonly string[]): ChartProps[] {
 
 /** Uses the same wording as `/readyz`. */
 function attention({ ready, problems, warnings, moreProblems }: Events['status']): View {
-  if (ready && warnings.length === 0) return note('Nothing: the node is ready.', 'good');
-  return [
+  if (ready && warnings.length === 0) return note('Nothing needs attention: the node is ready.', 'good');
+  return card(
+    'Needs attention',
     problems.map(({ code, where, detail }) => note(`${code} ${where}: ${detail}`, 'bad')),
     warnings.map(({ code, where, detail }) => note(`warning: ${code} ${where}: ${detail}`, 'warn')),
     moreProblems > 0 && h('a', { href: 'readyz' }, `${count(moreProblems)} more`),
-  ];
+  );
 }
 
 function Cluster(): View {

@@ -233,7 +233,7 @@ test('a read-only user is offered no change, and sees no name that a rule hides'
     await api('POST', 'rules', { effect: 'deny', user: 'viewer', operations: ['all'], resource, name: 'secret-*' });
   await logIn('viewer', 'read');
   const views = {
-    '': /Needs attention.*Pools and heaps/s,
+    '': /the node is ready.*Pools and heaps/s,
     topics: /news/,
     'new-topic': /You may not create/,
     'topics/news': /Segments of/,
