@@ -8,7 +8,7 @@ import { CONNECTION_COLUMNS, disconnectButton, expiryOf, filtersOf, stateOf } fr
 import { useCursor } from './cursor.ts';
 import { Field } from './form.ts';
 import { count, duration } from './format.ts';
-import { badge, card, link, row, table, type View, whenLoaded } from './layout.ts';
+import { badge, card, link, prose, row, table, type View, whenLoaded } from './layout.ts';
 import { useNow } from './live.ts';
 import { useMay } from './permissions.ts';
 
@@ -96,7 +96,8 @@ function Bridges(): View {
           '#Dropped': ({ dropped }) => dropped !== undefined && count(dropped),
           '#Dead letters': ({ deadLetters = 0, deadLetterTopic }) =>
             deadLetterTopic && link(count(deadLetters), 'dead-letters', deadLetterTopic),
-          'Last error': ({ lastError }) => lastError && `${duration(now - lastError.at)} ago: ${lastError.message}`,
+          'Last error': ({ lastError }) =>
+            lastError && prose(`${duration(now - lastError.at)} ago: ${lastError.message}`),
         }),
       ),
   );

@@ -5,7 +5,7 @@ import type { DeletedTopicJson } from '../src/features/undo/deleted-topics.ts';
 import { call, url, useJson, useOnce } from './api.ts';
 import { Field, Form, type Values } from './form.ts';
 import { count, size, time } from './format.ts';
-import { link, note, table, type View, whenLoaded } from './layout.ts';
+import { link, note, prose, table, type View, whenLoaded } from './layout.ts';
 
 /** Loads its list only when it is opened, because that reads every snapshot. */
 export function DeletedTopics(): View {
@@ -51,10 +51,11 @@ function Progress({ name }: { readonly name: string }): View {
   return whenLoaded(useJson<TopicRestore>(url(['topic-restores', name])), (restore) => {
     const { state, records, copiedBytes, bytes, notes, error } = restore;
     if (state === 'failed') return note(`Not restored: ${error?.message}`, 'bad');
-    if (state !== 'done') return note(`Restoring: ${size(copiedBytes)} of ${size(bytes)}. ${error?.message ?? ''}`);
+    if (state !== 'done')
+      return note(prose(`Restoring: ${size(copiedBytes)} of ${size(bytes)}. ${error?.message ?? ''}`));
     return [
       note([`Restored up to ${count(records)} records as `, link(name, 'topics', name)], 'good'),
-      notes.map((one) => note(one)),
+      notes.map((one) => note(prose(one))),
     ];
   });
 }

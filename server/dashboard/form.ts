@@ -1,6 +1,6 @@
 import { h } from 'preact';
 import { useId, useState } from 'preact/hooks';
-import { failure, row, type View } from './layout.ts';
+import { failure, prose, row, type View } from './layout.ts';
 
 export type Values = Readonly<Record<string, string>>;
 
@@ -13,6 +13,8 @@ interface FieldProps {
   /** Renders a textarea. */
   readonly rows?: number;
   readonly initial?: string;
+  /** Set if the caller keeps the value. */
+  readonly value?: string;
   readonly placeholder?: string;
   readonly required?: boolean;
   readonly type?: string;
@@ -35,8 +37,8 @@ export function Field({ label, help, options, initial, changed, ...attributes }:
     'div',
     { class: 'field' },
     h('label', { for: id }, label),
-    h(tag, { ...attributes, id, value, onInput, autocapitalize: 'off', 'aria-describedby': described }, choices),
-    help && h('small', { id: described }, help),
+    h(tag, { value, ...attributes, id, onInput, autocapitalize: 'off', 'aria-describedby': described }, choices),
+    help && h('small', { id: described }, prose(help)),
   );
 }
 
@@ -62,6 +64,6 @@ export function Form({ action, submit, children, beside }: FormProps): View {
     );
   };
   const button = h('button', { type: 'submit', 'aria-busy': state.isBusy }, action);
-  const message = h('p', { class: 'good', role: 'status' }, state.told);
+  const message = h('p', { class: 'good', role: 'status' }, state.told && prose(state.told));
   return h('form', { onSubmit }, children, row(button, beside, message), failure(state.error));
 }

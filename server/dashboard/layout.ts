@@ -11,6 +11,9 @@ export type Tone = 'muted' | 'good' | 'warn' | 'bad';
 
 export const COLORS: readonly string[] = ['#3b7be8', '#d9822b', '#2a9d78', '#a565d6', '#d4527c', '#8a8f3c'];
 
+/** Only at the start of a word, so that a quoted value keeps its backticks. */
+export const CODE_SPAN: RegExp = /(?<![^\s(])`([^`]+)`/g;
+
 export function hrefOf(...path: string[]): string {
   return `#/${path.map(encodeURIComponent).join('/')}`;
 }
@@ -40,8 +43,14 @@ export function row(...content: View[]): View {
   return h('div', { class: 'row' }, ...content);
 }
 
+/** Warnings and errors quote the node, so they are shown as `prose`. */
 export function note(text: View, kind: Tone = 'muted'): View {
-  return h('p', { class: kind }, text);
+  return h('p', { class: kind }, typeof text === 'string' && (kind === 'warn' || kind === 'bad') ? prose(text) : text);
+}
+
+/** Shows the words that a message of the node puts in backticks as code. Not for users' data. */
+export function prose(text: string): View {
+  return text.split(CODE_SPAN).map((part, at) => (at % 2 === 0 ? part : h('code', null, part)));
 }
 
 /** A state, or another short label. */
@@ -58,7 +67,7 @@ export function figures(values: Readonly<Record<string, View>>): View {
 }
 
 export function failure(error: Error | undefined): View {
-  return error && h('p', { class: 'bad', role: 'alert' }, error.name === 'Error' ? error.message : `${error}`);
+  return error && h('p', { class: 'bad', role: 'alert' }, prose(error.name === 'Error' ? error.message : `${error}`));
 }
 
 export function whenLoaded<T extends object>({ data, error }: Loaded<T>, show: (data: T) => View): View {

@@ -5,7 +5,7 @@ import type { TopicJson } from '../src/features/topics/topic-routes.ts';
 import type { EffectsJson } from '../src/features/undo/effects.ts';
 import { call, url, useOnce } from './api.ts';
 import { Confirm } from './confirm.ts';
-import { card, hrefOf, note, type View } from './layout.ts';
+import { card, hrefOf, note, prose, type View } from './layout.ts';
 
 const EFFECT = 'All messages of the topic are deleted, including archived ones.';
 const TABLE_KEPT = ' Its table is kept, and catches up first unless it is stopped or failing.';
@@ -29,5 +29,7 @@ export function DeleteTopic({ topic: { name, tables } }: { readonly topic: Topic
 
 function Effects({ name }: { readonly name: string }): View {
   const { data, error } = useOnce<EffectsJson>('POST', url(['topics', name, 'effects']), {});
-  return data?.lines.join(' ') ?? (error ? 'Could not tell how many, or whether a backup has them.' : 'Counting…');
+  return prose(
+    data?.lines.join(' ') ?? (error ? 'Could not tell how many, or whether a backup has them.' : 'Counting…'),
+  );
 }

@@ -12,9 +12,11 @@ import type { EffectsJson } from '../src/features/undo/effects.ts';
 import { call, url, useJson } from './api.ts';
 import { Field, Form, type Values } from './form.ts';
 import { exact } from './format.ts';
-import { card, hrefOf, note, row, table, type View, whenLoaded } from './layout.ts';
+import { CODE_SPAN, card, hrefOf, note, row, table, type View, whenLoaded } from './layout.ts';
 import { LiveContext } from './live.ts';
 import { usePermissions } from './permissions.ts';
+import { SETTING_GROUPS } from './setting-groups.ts';
+import { TierEditor } from './tier-editor.ts';
 import { DeleteTopic } from './topic-delete.ts';
 
 export interface AlterProps {
@@ -25,6 +27,8 @@ export interface AlterProps {
 interface Setting {
   /** For example `retention.ms`. */
   readonly path: string;
+  readonly group: string;
+  readonly label: string;
   readonly schema: JsonSchema;
   /** The effective value. */
   readonly text: string;
@@ -64,10 +68,16 @@ export function TopicSettings({ topic, altered }: AlterProps): View {
     const all = settingsIn(schema, topic.settings, topic.origins);
     if (operations === undefined) return note('Loading…');
     if (!operations.includes('alter'))
-      return table(all, { Setting: ({ path }) => path, Value: ({ text }) => text, 'Set by': ({ origin }) => origin });
+      return grouped(all, (settings) =>
+        table(settings, {
+          Setting: ({ label, path }) => [label, ' ', h('code', null, path)],
+          Value: valueText,
+          'Set by': ({ origin }) => origin,
+        }),
+      );
     saved.current ??= Object.fromEntries(all.map(({ path, own }) => [path, own]));
     const submit = async (values: Values): Promise<string> => {
-      const edited = all.filter(({ path }) => values[path] !== saved.current?.[path]);
+      const edited = all.filter(({ path }) => path in values && values[path] !== saved.current?.[path]);
       const warnings = edited.length === 0 ? undefined : await alter({ topic, altered }, overridesOf(edited, values));
       if (warnings === undefined) return 'Nothing was changed.';
       saved.current = values;
@@ -83,14 +93,13 @@ export async function alter({ topic, altered }: AlterProps, settings: object): P
   const address = url(['topics', topic.name]);
   // the change itself reports invalid settings
   const effects = await call<EffectsJson>('POST', url(['topics', topic.name, 'effects']), { settings }).catch(() => {});
-  if (effects?.backup !== undefined && !confirm(`${effects.lines.join('\n')}\n\nChange the settings?`))
-    return undefined;
+  if (effects?.backup !== undefined && !ask(`${effects.lines.join('\n')}\n\nChange the settings?`)) return undefined;
   let answer: { readonly warnings?: readonly string[] };
   try {
     answer = await call('PATCH', address, { settings });
   } catch (error) {
     if (!(error instanceof Error) || error.name !== 'WEAKER_DURABILITY') throw error;
-    if (!confirm(`${error.message}\n\nAllow weaker durability?`)) return undefined;
+    if (!ask(`${error.message}\n\nAllow weaker durability?`)) return undefined;
     answer = await call('PATCH', address, { settings, allowWeakerDurability: true });
   }
   altered();
@@ -107,6 +116,11 @@ export function useTableStores(): string[] {
   return ['directory', ...engines.filter(({ canStoreTables }) => canStoreTables).map(({ instance }) => instance)];
 }
 
+/** The browser's dialog cannot show code. */
+function ask(question: string): boolean {
+  return confirm(question.replace(CODE_SPAN, '"$1"'));
+}
+
 function Fields({ all }: { readonly all: readonly Setting[] }): View {
   const engines = useContext(LiveContext).status?.engines.map(({ instance }) => instance) ?? [];
   const choices: Record<string, string[]> = {
@@ -114,33 +128,47 @@ function Fields({ all }: { readonly all: readonly Setting[] }): View {
     'archive.to': ['none', ...engines],
     'table.to': ['none', ...useTableStores()],
   };
-  const fields = all.map(({ path, schema, text, own, origin }) => {
+  const field = (setting: Setting): View => {
+    const { path, label, schema, text, own, origin } = setting;
+    // a description explains special values as `; never: keep all`
+    const help = `${schema.description}`.replace(/(^|; )([\w%,]+): /g, '$1`$2`: ');
+    const common = { label, name: path, help: `\`${path}\` ${help}`, initial: own };
+    if (path === 'archive.tiers') return h(TierEditor, { ...common, engines, inherited: own ? '' : text || '[]' });
     const options = choices[path] ?? (Array.isArray(schema.enum) ? schema.enum.filter(Boolean) : undefined);
-    return h(Field, {
-      label: path,
-      name: path,
-      help: `${schema.description}`,
-      initial: own,
-      placeholder: own ? 'by rule or default' : `${text} (${origin})`,
-      options: options && [...new Set(['', ...options, own])],
-    });
-  });
+    const placeholder = own ? 'by rule or default' : `${valueText(setting)} (${origin})`;
+    return h(Field, { ...common, placeholder, options: options && [...new Set(['', ...options, own])] });
+  };
   return [
     note(
       'An empty field takes its value from the first matching rule, or the default. Write durations as 10m or 7d, sizes as 64MiB.',
     ),
-    h('div', { class: 'grid' }, fields),
+    grouped(all, (settings) => h('div', { class: 'grid' }, settings.map(field))),
   ];
 }
 
-function settingsIn(group: JsonSchema, values: object, origins: Values, prefix = ''): Setting[] {
-  return Object.entries(group.properties ?? {}).flatMap(([name, schema]) => {
+function grouped(all: readonly Setting[], show: (settings: readonly Setting[]) => View): View {
+  const order = Object.values(SETTING_GROUPS).flatMap(Object.keys);
+  const sorted = all.toSorted((a, b) => order.indexOf(a.path) - order.indexOf(b.path));
+  return [...new Set(sorted.map(({ group }) => group))].map((title) =>
+    h('fieldset', null, h('legend', null, title), show(sorted.filter(({ group }) => group === title))),
+  );
+}
+
+function valueText({ path, text }: Setting): string {
+  const tiers: Values[] | undefined = path === 'archive.tiers' ? JSON.parse(text || '[]') : undefined;
+  return (tiers?.map(({ to, after }) => `${to} after ${after}`).join(', ') ?? text) || 'not set';
+}
+
+function settingsIn(parent: JsonSchema, values: object, origins: Values, prefix = ''): Setting[] {
+  return Object.entries(parent.properties ?? {}).flatMap(([name, schema]) => {
     const [path, value] = [prefix + name, Reflect.get(values, name) ?? ''];
     if (schema.properties) return settingsIn(schema, value || {}, origins, `${path}.`);
-    const plain = typeof value === 'object' ? JSON.stringify(value) : `${value}`;
+    const [group = 'Other', labels] = Object.entries(SETTING_GROUPS).find(([, labels]) => path in labels) ?? [];
+    const shown = Array.isArray(value) ? value.map(({ to, after }) => ({ to, after: exact('ms', after) })) : value;
+    const plain = typeof shown === 'object' ? JSON.stringify(shown) : `${shown}`;
     const text = schema.unit && typeof value === 'number' ? exact(schema.unit, value) : plain;
     const origin = origins[path] ?? 'default';
-    return { path, schema, text, origin, own: origin === 'topic' ? text : '' };
+    return { path, group, label: labels?.[path] ?? path, schema, text, origin, own: origin === 'topic' ? text : '' };
   });
 }
 

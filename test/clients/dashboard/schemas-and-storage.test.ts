@@ -148,11 +148,11 @@ test('the topic form sets archive.within, keeps it when another setting changes,
     await page.reload();
   };
   await open('topics/receipts/settings');
-  await save('archive.within', '1m');
-  expect(await field('archive.within').inputValue()).toBe('1m');
-  await save('archive.keepLocal', '1h');
+  await save('Restorable within', '1m');
+  expect(await field('Restorable within').inputValue()).toBe('1m');
+  await save('Keep a local copy for', '1h');
   expect(await archive()).toMatchObject({ to: 'warm', within: 60_000, keepLocal: HOUR_MS });
-  await save('archive.within', '');
+  await save('Restorable within', '');
   expect(await archive()).not.toHaveProperty('within');
 });
 

@@ -25,7 +25,7 @@ test('a table is enabled and its query is copied with the keyboard', async () =>
   await expectText(/No tables yet.*choose Table/);
   await run('pub orders hello');
   await open('topics/orders/settings');
-  expect(await field('table.to').inputValue()).toBe('');
+  expect(await field('Table store').inputValue()).toBe('');
   await open('topics/orders/table');
   await field('Store').focus();
   expect(await field('Store').locator('option').allInnerTexts()).toEqual(['directory']);
@@ -52,8 +52,8 @@ test('a table is enabled and its query is copied with the keyboard', async () =>
 test('the settings form stops a table, and the tab then lists it as kept', async () => {
   await createTable('clicks');
   await open('topics/clicks/settings');
-  expect(await field('table.every').inputValue()).toBe('1s');
-  await field('table.to').selectOption('none');
+  expect(await field('Commit every').inputValue()).toBe('1s');
+  await field('Table store').selectOption('none');
   await press('Save');
   await expectText('Saved.');
   await open('topics/clicks/table');

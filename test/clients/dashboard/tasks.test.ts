@@ -37,7 +37,7 @@ test('a topic is created by keyboard alone', async () => {
     await page.keyboard.press('Enter');
   }
   await expectText(/Roll the segment at this size/);
-  for (const [label, text] of Object.entries({ Name: 'audit', shards: '2', 'retention.ms': '3d' })) {
+  for (const [label, text] of Object.entries({ Name: 'audit', Shards: '2', 'Keep records for': '3d' })) {
     await tabTo(field(label));
     await page.keyboard.type(text);
   }
@@ -49,16 +49,15 @@ test('a topic is created by keyboard alone', async () => {
 test('a setting can be refused with a reason, changed and reset, without overwriting concurrent changes', async () => {
   await node.api('topics', { name: 'altered', settings: { retention: { ms: '3d' } } });
   await open('topics/altered/settings');
-  await field('segment.bytes').fill('plenty');
+  await field('Segment size').fill('plenty');
   await press('Save');
   await expectText(/REQUEST_INVALID: .*segment.bytes/);
   await node.api('topics/altered', { settings: { segment: { ms: 5000 } } }, 'PATCH');
-  expect(await field('retention.ms').inputValue()).toBe('3d');
-  await field('retention.ms').fill('');
-  await field('segment.bytes').fill('2MiB');
+  expect(await field('Keep records for').inputValue()).toBe('3d');
+  await field('Keep records for').fill('');
+  await field('Segment size').fill('2MiB');
   await press('Save');
   await expectText(/Saved/);
-  await takeScreenshot('settings');
   expect(await node.api('topics/altered')).toMatchObject({
     settings: { segment: { bytes: 2 ** 21, ms: 5000 } },
     origins: { 'retention.ms': 'default' },
@@ -213,7 +212,8 @@ test('the page notices a killed node, and shows the reasons from /readyz after i
       await server.ready();
       const [, reason] = (await (await fetch(`${url}readyz`)).text()).split('\n');
       expect(reason).toMatch(/^ENGINE_UNKNOWN/);
-      await expectText(reason, card('Needs attention'));
+      await expectText(reason.replace('`engines add`', 'engines add'), card('Needs attention'));
+      expect(await card('Needs attention').locator('code').allInnerTexts()).toContain('engines add');
     } finally {
       await server.kill();
     }

@@ -24,7 +24,7 @@ test('a shorter retention asks first, and is not applied if the user declines', 
   const questions = [];
   page.removeAllListeners('dialog').once('dialog', (dialog) => questions.push(dialog.message()) && dialog.dismiss());
   await open('topics/orders/settings');
-  await field('retention.ms').fill('30ms');
+  await field('Keep records for').fill('30ms');
   await press('Save');
   await expect.poll(() => questions.join(), POLL_OPTIONS).toMatch(/7d to 30ms.*deletes up to 2 records/s);
   expect((await (await api('topics/orders')).json()).settings.retention.ms).toBe(7 * 86_400_000);
