@@ -1,0 +1,120 @@
+/** The order of the Overview, the settings form with its tier editor, and the segment counts of a topic. */
+import { afterAll, expect, test } from 'vitest';
+import { DAY_MS } from '../../../server/test/support/planted-node.ts';
+import { POLL_OPTIONS, startPage } from './browser-page.ts';
+import { startBusyNode } from './busy-node.ts';
+
+const COLD = { to: 'cold', after: 2 * DAY_MS };
+const node = await startBusyNode([
+  ...['warm', 'cold', 'frozen'].map((name) => `engines.${name}.use=local-file`),
+  'storage.maintenanceIntervalMs=300',
+  'topics=[{match: "ruled-*", archive: {to: warm, tiers: [{to: cold, after: 2d}]}}]',
+]);
+const { page, open, field, press, expectText, card, takeScreenshot } = await startPage(node.url);
+afterAll(() => node.stop());
+
+const tier = (number: number, label: string) =>
+  page.getByRole('group', { name: `Tier ${number}`, exact: true }).getByLabel(label, { exact: true });
+
+/** @returns the settings that the page sent */
+async function save(): Promise<object> {
+  const [answer] = await Promise.all([
+    page.waitForResponse((one) => one.request().method() === 'PATCH'),
+    press('Save'),
+  ]);
+  expect(answer.status(), await answer.text()).toBe(200);
+  await expectText(/Saved/);
+  return answer.request().postDataJSON().settings;
+}
+
+test('the Overview of a healthy node opens with figures and charts', async () => {
+  await open('');
+  const figures = /Records\/s\s+[1-9].*Connections\s+[1-9].*Topics\s+2\s+Stored\s+[1-9]/s;
+  await expect.poll(() => page.locator('main > dl').allInnerTexts().then(String), POLL_OPTIONS).toMatch(figures);
+  expect(await page.locator('main h2').first().innerText()).toBe('Records/s');
+  const { y, height } = await card('Records/s').boundingBox();
+  expect(y + height).toBeLessThan(500);
+});
+
+test('every setting is in a group, under a label in words', async () => {
+  await open('new-topic');
+  await expectText(/Roll the segment/);
+  expect(await page.locator('legend').allInnerTexts()).toEqual([
+    'Storage',
+    'Retention',
+    'Archive',
+    'Compaction',
+    'Messages',
+    'Schemas',
+    'Table',
+  ]);
+  for (const label of await page.locator('main label').allInnerTexts()) expect(label).toMatch(/^[A-Z][a-z -]+$/);
+  expect(await page.locator('main').innerText()).not.toContain('`');
+});
+
+test('tiers are added, changed and removed without JSON, and nothing else is sent', async () => {
+  await node.api('topics', { name: 'ledger', settings: { retention: { ms: '365d' }, archive: { to: 'warm' } } });
+  await open('topics/ledger/settings');
+  for (const [number, to, after] of [
+    [2, 'cold', '30d'],
+    [3, 'frozen', '1d'],
+  ]) {
+    await press('Add a tier');
+    await tier(number, 'Move to').selectOption(to);
+    await tier(number, 'After').fill(after);
+  }
+  await press('Save');
+  await expectText(/archive\.tiers/, page.getByRole('alert'));
+  await tier(3, 'After').fill('90d');
+  const frozen = { to: 'frozen', after: '90d' };
+  expect(await save()).toEqual({ archive: { tiers: [{ to: 'cold', after: '30d' }, frozen] } });
+  await page.reload();
+  expect(await tier(2, 'After').inputValue()).toBe('30d');
+  await page.getByText('Retention', { exact: true }).evaluate((one) => one.scrollIntoView());
+  await takeScreenshot('settings');
+  await field('Segment size').fill('2MiB');
+  expect(await save()).toEqual({ segment: { bytes: '2MiB' } });
+  await press('Remove tier 2');
+  expect(await tier(2, 'Move to').inputValue()).toBe('frozen');
+  expect(await save()).toEqual({ archive: { tiers: [frozen] } });
+});
+
+test("a rule's tiers stay the rule's until they are edited, and can be inherited again", async () => {
+  await node.api('topics', { name: 'ruled-1' });
+  await open('topics/ruled-1/settings');
+  await tier(2, 'After').fill('3d');
+  await tier(2, 'After').fill('2d');
+  await field('Segment size').fill('2MiB');
+  expect(await save()).toEqual({ segment: { bytes: '2MiB' } });
+  await press('Remove tier 2');
+  expect(await save()).toEqual({ archive: { tiers: [] } });
+  await page.reload();
+  await press('Use the rule or default');
+  expect(await save()).toEqual({ archive: { tiers: null } });
+  expect((await node.api('topics/ruled-1')).settings.archive.tiers).toEqual([COLD]);
+});
+
+test("the commands in a node's hint are shown as code, and a quoted value keeps its backticks", async () => {
+  const json = { code: 'REQUEST_INVALID', message: 'Invalid: "`a`"', hint: 'Run `topic ls <img>` first' };
+  await page.route(/topics\/hinted\?/, (route) => route.fulfill({ status: 400, json }));
+  await open('topics/hinted');
+  await expectText('Invalid: "`a`". Run topic ls <img> first', page.getByRole('alert'));
+  expect(await page.getByRole('alert').locator('code').allInnerTexts()).toEqual(['topic ls <img>']);
+});
+
+test('the tiers and the shard count the same segments, and the list says what else it has', async () => {
+  const settings = { segment: { bytes: '1KiB' }, archive: { to: 'warm', after: '100ms' } };
+  await node.api('topics', { name: 'counted', settings });
+  for (let at = 0; at < 8; at++) await node.api('topics/counted/records', { records: [{ value: 'x'.repeat(2000) }] });
+  await expect.poll(async () => (await node.api('topics/counted/layout')).tiers[0].segments, POLL_OPTIONS).toBe(0);
+  await open('topics/counted');
+  const counts = async () => {
+    const cells = (name) => card(name).locator('td[data-title="Segments"]').allInnerTexts();
+    const text = await card('Segments of shard 0').innerText();
+    const [, live, others] = /Segments with records: (\d+)\. Also listed: (\d+)/.exec(text) ?? [];
+    const [, listed] = / of (\d+)$/.exec(text.trim()) ?? [];
+    const [[, archived], [ofShard]] = [await cells('Storage'), await cells('Shards')];
+    return { isSame: archived === ofShard && archived === live, rest: listed - live - others, hasCopies: others > 0 };
+  };
+  await expect.poll(counts, POLL_OPTIONS).toEqual({ isSame: true, rest: 0, hasCopies: true });
+});
