@@ -34,8 +34,8 @@ export type Stage =
 export interface RunOptions {
   readonly seed?: number;
   /**
-   * A check that takes longer ends with "could not tell", unless it declares a longer timeout. Above the default of 20 s,
-   * the limits of single calls grow in proportion.
+   * A check that takes longer ends with "could not tell", unless it declares a longer timeout. Above the default of
+   * 20 s, the limits of single calls grow in proportion.
    */
   readonly timeoutMs?: number | undefined;
   /** Multiplier for how long randomized checks run. Defaults to `ROBUST_CONFORMANCE_EFFORT`, or 1. */

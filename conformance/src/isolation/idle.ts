@@ -19,7 +19,7 @@ const CLOSE_TIMEOUT_MS = 60_000;
 const BYTES_PER_SEGMENT = 24 * 1024;
 const BYTES_ALLOWANCE = 64 * 1024 * 1024;
 const TIMERS_ALLOWANCE = 16;
-/** For a driver's pool, which the concurrent calls fill. It is below `MIN_SEGMENTS`, so one socket per segment fails. */
+/** For a driver's pool, which concurrent calls fill. It is below `MIN_SEGMENTS`, so one socket per segment fails. */
 const SOCKETS_ALLOWANCE = 450;
 const SOCKET_KINDS: readonly string[] = ['TCPSocketWrap', 'PipeWrap'];
 const FILES_ALLOWANCE = 4096;
