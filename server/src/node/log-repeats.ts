@@ -27,7 +27,9 @@ const FIRST_SUMMARY_MS = 60_000;
 const MAX_SUMMARY_MS = 3_600_000;
 /** A fault that has not occurred for this long has ended. */
 const QUIET_MS = 5 * 60_000;
-const MAX_FAULTS = 1000;
+/** Beyond this, new faults are told apart only by their level, message and code. */
+const MAX_DETAILED = 1000;
+const MAX_FAULTS = 2 * MAX_DETAILED;
 /** These errors concern a whole store, whichever shard or object meets them. */
 export const OUTAGE_CODES: RegExp = /^(STORE_\w+|META_UNAVAILABLE|DISK_FULL)$/;
 
@@ -55,7 +57,9 @@ export class LogRepeats {
   }
 
   #isNew(entry: LogEntry): boolean {
-    const key = keyOf(entry);
+    const detailed = keyOf(entry);
+    const isFull = this.#faults.size >= MAX_DETAILED && !this.#faults.has(detailed);
+    const key = isFull ? JSON.stringify([entry.level, entry.msg, entry.err?.code]) : detailed;
     const now = this.#clock.monotonic();
     const known = this.#faults.get(key);
     if (known !== undefined && now - known.lastAt < QUIET_MS) {

@@ -50,10 +50,20 @@ test('a fault that returns after a recovery or a quiet time is logged at once', 
   expect(clock.pending).toBe(0);
 });
 
-test('a bounded number of faults is tracked, and no count is lost', () => {
+test('beyond 1,000 faults, those with the same message share a summary, and a new message is still logged', () => {
+  const { lines, logger } = world();
+  for (const _ of [1, 2, 3]) for (let queue = 0; queue < 3000; queue++) logger.warn({ queue }, 'failed');
+  expect(lines).toHaveLength(1001);
+  logger.error({}, 'another fault');
+  expect(lines.at(-1).msg).toBe('another fault');
+  logger.flush();
+  expect(lines.reduce((sum, { repeated = 1 }) => sum + repeated, 0)).toBe(9001);
+});
+
+test('a bounded number of messages is tracked, and no count is lost', () => {
   const { clock, lines, logger } = world();
-  for (let queue = 0; queue < 3000; queue++) for (const _ of [1, 2, 3]) logger.warn({ queue }, 'failed');
-  expect(clock.pending).toBe(1000);
+  for (let queue = 0; queue < 3000; queue++) for (const _ of [1, 2, 3]) logger.warn({}, `queue ${queue} failed`);
+  expect(clock.pending).toBe(2000);
   logger.flush();
   expect(lines.reduce((sum, { repeated = 1 }) => sum + repeated, 0)).toBe(9000);
 });

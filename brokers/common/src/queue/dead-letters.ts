@@ -32,6 +32,8 @@ const READ_BYTES = 262_144;
 const MAX_REMEMBERED_SHARDS = 10_000;
 /** Limit on the bytes of a window's dead letters that are being written at once. The last dead letter may exceed it. */
 const CHUNK_BYTES = 512 * 1024;
+/** Minimum interval between warnings that dead letters cannot be written. */
+const WARN_EVERY_MS = 60_000;
 const EARLY_ANNOTATION = 'queue.created-for-dead-letters';
 /** Set on a topic that leaves its name to an AMQP queue with a separate topic, so that the queue can be declared. */
 export const LEAVES_QUEUE_ANNOTATION = 'amqp.leaves-name';
@@ -63,6 +65,7 @@ export class DeadLetters {
   readonly #writing = new Map<string, PendingDeadLetters | undefined>();
   /** By shard, an offset below which no dead letter is pending, so that a listing does not read those records again. */
   readonly #pendingFrom = new Map<string, number>();
+  #warnedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: DeadLettersOptions) {
     this.#options = options;
@@ -215,8 +218,11 @@ export class DeadLetters {
   }
 
   #reportFailure(queue: string, err: unknown): void {
+    const { clock, logger } = this.#options;
     this.#counters.failures.value++;
-    this.#options.logger.warn({ err, queue }, 'cannot write dead letters; retrying');
+    if (clock.monotonic() - this.#warnedAt < WARN_EVERY_MS) return;
+    this.#warnedAt = clock.monotonic();
+    logger.warn({ err, queue }, 'cannot write dead letters; retrying');
   }
 
   #buildDeadLetter(target: Topic, message: StoredRecord, history: History): DeadLetterRecord {
