@@ -52,6 +52,8 @@ const SETTINGS: Partial<ObjectSettings> = {
  */
 const MULTIPART_FRACTION = 0.5;
 export const PART_BYTES = 600;
+/** Long enough for another process to compact a segment between the read of its row and the listing of its runs. */
+const SLOW_LIST_MS = 2000;
 
 export interface ProcessWorld {
   readonly clock: Clock;
@@ -159,14 +161,15 @@ class FlakyMeta implements Meta {
   }
 
   get: Meta['get'] = (key) => this.#callWithFaults(() => this.#inner.get(key));
-  list: Meta['list'] = (options) => this.#callWithFaults(() => this.#inner.list({ ...options, limit: 7 }));
+  list: Meta['list'] = (options) => this.#callWithFaults(() => this.#inner.list({ ...options, limit: 7 }), true);
   commit: Meta['commit'] = (mutation) => this.#callWithFaults(() => this.#inner.commit(mutation));
   commitEach: Meta['commitEach'] = (mutations) => this.#callWithFaults(() => this.#inner.commitEach(mutations));
   watch: Meta['watch'] = (options) => this.#inner.watch(options);
 
-  async #callWithFaults<T>(call: () => Promise<T>): Promise<T> {
+  async #callWithFaults<T>(call: () => Promise<T>, isList = false): Promise<T> {
     const roll = this.#random.next();
-    await this.#pause(this.#random.next() * 12);
+    const isSlow = isList && this.#random.next() < this.#lossRate * 2;
+    await this.#pause(this.#random.next() * (isSlow ? SLOW_LIST_MS : 12));
     if (this.#isCut || roll < this.#lossRate) throw unavailable('the request was lost');
     // a request may still be applied after its caller gave up
     if (roll > 1 - this.#lossRate / 2) {

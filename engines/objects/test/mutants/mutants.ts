@@ -241,7 +241,6 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
   },
   {
     name: 'treats a partial list of runs as complete',
-    seed: 3553,
     incident:
       'found in this engine by the model test: a segment that was compacted into its image between two requests to Meta was read as empty',
     changes: [
