@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { runNode } from '../../../conformance/test/cli/process.ts';
-import { ROOT } from '../../../tools/docs/docs.ts';
+import { ROOT } from '../../support/root.ts';
 import { disableReaperIfUnavailable, testImage } from '../../support/servers/docker-images.ts';
 
 test.each([

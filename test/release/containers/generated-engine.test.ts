@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { ROOT } from '../../../tools/docs/docs.ts';
+import { ROOT } from '../../support/root.ts';
 import { disableReaperIfUnavailable, testImage } from '../../support/servers/docker-images.ts';
 import { Project } from '../installs/project.ts';
 

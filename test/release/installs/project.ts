@@ -1,7 +1,7 @@
 import { execFile, execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { ROOT } from '../../../tools/docs/docs.ts';
+import { ROOT } from '../../support/root.ts';
 
 const TOOLS = join(ROOT, '.cache/package-managers/node_modules');
 const REGISTRY = execFileSync('npm', ['config', 'get', 'registry'], { encoding: 'utf8' }).trim();
