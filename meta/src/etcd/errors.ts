@@ -95,5 +95,6 @@ function hintOf(reason: string): string {
     return 'This etcd asks clients for a certificate: set meta.tls.certificate and meta.tls.key';
   if (/certificate|altname/i.test(reason))
     return 'Set meta.tls.authorities to the file with the authority of its certificate, and use a name that is in it';
-  return 'Check that etcd runs and has a leader, and meta.endpoints: https:// where it has TLS';
+  // A server without TLS sometimes resets a TLS connection, which looks the same as a server that went down.
+  return 'Check that etcd runs and has a leader. In meta.endpoints, write http:// if it has no TLS, and else https://';
 }
