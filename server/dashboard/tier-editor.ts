@@ -1,26 +1,24 @@
 import { h } from 'preact';
-import { useState } from 'preact/hooks';
 import { Field } from './form.ts';
 import { prose, row, type View } from './layout.ts';
 
 interface TierEditorProps {
-  readonly name: string;
   readonly label: string;
   readonly help: string;
   /** The topic's own list as JSON, or empty. */
-  readonly initial: string;
+  readonly value: string;
   /** The list of the rule or default as JSON, or empty if it is unknown because the topic overrides it. */
   readonly inherited: string;
   readonly engines: readonly string[];
+  changed(value: string): void;
 }
 
 type Tier = Readonly<Record<'to' | 'after', string>>;
 
-/** Edits `archive.tiers`. The form gets the list as JSON, or an empty text while the list is inherited. */
-export function TierEditor({ name, label, help, initial, inherited, engines }: TierEditorProps): View {
-  const [own, setOwn] = useState(initial);
-  const tiers: Tier[] = JSON.parse(own || inherited || '[]');
-  const set = (list: readonly Tier[]): void => setOwn(JSON.stringify(list) === inherited ? '' : JSON.stringify(list));
+/** Edits `archive.tiers`. The value is empty while the list is inherited. */
+export function TierEditor({ label, help, value, inherited, engines, changed }: TierEditorProps): View {
+  const tiers: Tier[] = JSON.parse(value || inherited || '[]');
+  const set = (list: readonly Tier[]): void => changed(JSON.stringify(list) === inherited ? '' : JSON.stringify(list));
   const button = (text: string, onClick: () => void): View => h('button', { type: 'button', onClick }, text);
   // tier 1 is `archive.to`
   const rows = tiers.map(({ to, after }, at) => {
@@ -40,8 +38,7 @@ export function TierEditor({ name, label, help, initial, inherited, engines }: T
     { class: 'tiers' },
     h('b', null, label),
     h('small', null, prose(help)),
-    h('input', { type: 'hidden', name, value: own }),
     rows,
-    row(add, own ? button('Use the rule or default', () => setOwn('')) : h('small', null, 'By rule or default')),
+    row(add, value ? button('Use the rule or default', () => changed('')) : h('small', null, 'By rule or default')),
   );
 }

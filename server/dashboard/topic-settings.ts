@@ -4,7 +4,7 @@
  */
 import type { JsonSchema } from '@robustmq/core';
 import { h } from 'preact';
-import { useContext, useRef } from 'preact/hooks';
+import { useContext, useRef, useState } from 'preact/hooks';
 import type { EnginesJson } from '../src/features/cost/usage-routes.ts';
 import type { TopicTablesJson } from '../src/features/tables/table-lookup.ts';
 import type { TopicJson, TopicSettingsJson } from '../src/features/topics/topic-routes.ts';
@@ -37,14 +37,22 @@ interface Setting {
   readonly origin: string;
 }
 
+interface FieldsProps {
+  readonly all: readonly Setting[];
+  /** What the user has typed, by path. The other fields follow the node. */
+  readonly edits: Values;
+  setEdits(change: (edits: Values) => Values): void;
+}
+
 export function NewTopic({ name: initial }: { readonly name: string }): View {
   const permissions = usePermissions('topic', initial);
+  const [edits, setEdits] = useState<Values>({});
   const form = whenLoaded(useJson<TopicSettingsJson>(url(['topic-settings'])), ({ schema, defaults }) => {
     const all = settingsIn(schema, defaults, {});
-    const submit = async ({ name = '', ...values }: Values): Promise<string> => {
+    const submit = async ({ name = '' }: Values): Promise<string> => {
       const settings = overridesOf(
-        all.filter(({ path }) => values[path]?.trim()),
-        values,
+        all.filter(({ path }) => edits[path]?.trim()),
+        edits,
       );
       location.hash = hrefOf(
         'topics',
@@ -53,7 +61,7 @@ export function NewTopic({ name: initial }: { readonly name: string }): View {
       return 'Created.';
     };
     const name = h(Field, { label: 'Name', name: 'name', initial, required: true, help: 'Letters, digits, and . _ -' });
-    return h(Form, { action: 'Create', submit }, row(name), h(Fields, { all }));
+    return h(Form, { action: 'Create', submit }, row(name), h(Fields, { all, edits, setEdits }));
   });
   const refusal = note('You may not create this topic. Ask an operator for the permission.');
   const content = permissions?.operations.includes('create') ? form : permissions && refusal;
@@ -62,10 +70,15 @@ export function NewTopic({ name: initial }: { readonly name: string }): View {
 
 export function TopicSettings({ topic, altered }: AlterProps): View {
   const operations = usePermissions('topic', topic.name)?.operations;
-  // send only the edited fields: someone else may have changed the others in the meantime
-  const saved = useRef<Values>(null);
+  const [edits, setEdits] = useState<Values>({});
+  // what was saved stands in for the topic's values until they are loaded again
+  const shown = useRef<{ readonly topic: TopicJson; saved?: Values }>({ topic });
+  if (shown.current.topic !== topic) shown.current = { topic };
   const form = whenLoaded(useJson<TopicSettingsJson>(url(['topic-settings'])), ({ schema }) => {
-    const all = settingsIn(schema, topic.settings, topic.origins);
+    const all = settingsIn(schema, topic.settings, topic.origins).map((setting) => ({
+      ...setting,
+      own: shown.current.saved?.[setting.path] ?? setting.own,
+    }));
     if (operations === undefined) return note('Loading…');
     if (!operations.includes('alter'))
       return grouped(all, (settings) =>
@@ -75,15 +88,16 @@ export function TopicSettings({ topic, altered }: AlterProps): View {
           'Set by': ({ origin }) => origin,
         }),
       );
-    saved.current ??= Object.fromEntries(all.map(({ path, own }) => [path, own]));
-    const submit = async (values: Values): Promise<string> => {
-      const edited = all.filter(({ path }) => path in values && values[path] !== saved.current?.[path]);
-      const warnings = edited.length === 0 ? undefined : await alter({ topic, altered }, overridesOf(edited, values));
+    const submit = async (): Promise<string> => {
+      // send only the edited fields: someone else may have changed the others in the meantime
+      const edited = all.filter(({ path, own }) => (edits[path] ?? own) !== own);
+      const warnings = edited.length === 0 ? undefined : await alter({ topic, altered }, overridesOf(edited, edits));
       if (warnings === undefined) return 'Nothing was changed.';
-      saved.current = values;
+      shown.current.saved = { ...shown.current.saved, ...edits };
+      setEdits((now) => Object.fromEntries(Object.entries(now).filter(([path, text]) => text !== edits[path])));
       return `Saved.${warnings}`;
     };
-    return h(Form, { action: 'Save', submit }, h(Fields, { all }));
+    return h(Form, { action: 'Save', submit }, h(Fields, { all, edits, setEdits }));
   });
   return [card('Settings', form), !topic.internal && operations?.includes('delete') && h(DeleteTopic, { topic })];
 }
@@ -121,7 +135,7 @@ function ask(question: string): boolean {
   return confirm(question.replace(CODE_SPAN, '"$1"'));
 }
 
-function Fields({ all }: { readonly all: readonly Setting[] }): View {
+function Fields({ all, edits, setEdits }: FieldsProps): View {
   const engines = useContext(LiveContext).status?.engines.map(({ instance }) => instance) ?? [];
   const choices: Record<string, string[]> = {
     engine: engines,
@@ -132,7 +146,8 @@ function Fields({ all }: { readonly all: readonly Setting[] }): View {
     const { path, label, schema, text, own, origin } = setting;
     // a description explains special values as `; never: keep all`
     const help = `${schema.description}`.replace(/(^|; )([\w%,]+): /g, '$1`$2`: ');
-    const common = { label, name: path, help: `\`${path}\` ${help}`, initial: own };
+    const changed = (value: string): void => setEdits((now) => ({ ...now, [path]: value }));
+    const common = { label, name: path, help: `\`${path}\` ${help}`, value: edits[path] ?? own, changed };
     if (path === 'archive.tiers') return h(TierEditor, { ...common, engines, inherited: own ? '' : text || '[]' });
     const options = choices[path] ?? (Array.isArray(schema.enum) ? schema.enum.filter(Boolean) : undefined);
     const placeholder = own ? 'by rule or default' : `${valueText(setting)} (${origin})`;

@@ -11,13 +11,18 @@ export async function startPage(url: string) {
   const browser = await startChromium();
   const page = await browser.newPage({ viewport: { width: 1200, height: 760 } });
   const browserErrors = [];
+  const networkChanges = [];
   page.on('pageerror', (error) => browserErrors.push(error.stack));
   page.on(
     'console',
     (line) => line.type() === 'error' && !/Failed to load/.test(line.text()) && browserErrors.push(line.text()),
   );
   page.on('request', (one) => one.url().startsWith('http://127.0.0.1:') || browserErrors.push(one.url()));
-  afterEach(async () => {
+  // Chromium drops its requests when the machine gets a network interface, as for a container, and the page stays empty
+  page.on('requestfailed', (one) => /NETWORK_CHANGED/.test(one.failure().errorText) && networkChanges.push(one.url()));
+  afterEach(async ({ task }) => {
+    const dropped = networkChanges.splice(0);
+    if (task.result?.state === 'fail') expect(dropped, 'requests dropped at a network change').toEqual([]);
     expect(browserErrors.splice(0)).toEqual([]);
     expect(await page.locator('body :is(img, script)').count()).toBe(0);
   });

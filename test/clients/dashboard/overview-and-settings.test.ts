@@ -118,3 +118,16 @@ test('the tiers and the shard count the same segments, and the list says what el
   };
   await expect.poll(counts, POLL_OPTIONS).toEqual({ isSame: true, rest: 0, hasCopies: true });
 });
+
+test("the open form shows another client's change, and keeps it and the user's own edit", async () => {
+  await node.api('topics', { name: 'ruled-2', settings: { retention: { ms: '400d' } } });
+  await open('topics/ruled-2/settings');
+  await field('Segment size').fill('2MiB');
+  const settings = { retention: { ms: '500d' }, archive: { tiers: [{ to: 'cold', after: '50d' }] } };
+  await node.api('topics/ruled-2', { settings }, 'PATCH');
+  await expect.poll(() => field('Keep records for').inputValue(), POLL_OPTIONS).toBe('500d');
+  expect(await tier(2, 'After').inputValue()).toBe('50d');
+  expect(await save()).toEqual({ segment: { bytes: '2MiB' } });
+  await press('Use the rule or default');
+  expect(await save()).toEqual({ archive: { tiers: null } });
+});
