@@ -7,6 +7,8 @@ import { Inconclusive } from './check.ts';
 import type { ServiceAddress } from './service-world.ts';
 
 const NO_ANSWER_CODES: readonly unknown[] = ['TIMEOUT', 'ETIMEDOUT', 'ECONNREFUSED', 'TimeoutError'];
+/** Many drivers, such as ioredis and pg, name a timeout only in the message. */
+const TIMEOUT_TEXT = /\b(timed out|timeout)\b/i;
 const MAX_CAUSES = 10;
 const CONNECT_MS = 2000;
 const HANG_UP_MS = 100;
@@ -17,6 +19,8 @@ export function gotNoAnswer(error: unknown): boolean {
     if (at instanceof AssertionError) return false;
     const { code, name } = Object(at);
     if (at instanceof Inconclusive || NO_ANSWER_CODES.includes(code) || NO_ANSWER_CODES.includes(name)) return true;
+    const isBug = at instanceof TypeError || at instanceof ReferenceError;
+    if (!(at.cause instanceof Error)) return !isBug && TIMEOUT_TEXT.test(at.message);
   }
   return false;
 }

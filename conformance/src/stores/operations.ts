@@ -76,11 +76,11 @@ function transferFaults({ nth, fault: { http = 500 } }: CallFault, requests: num
 }
 
 function reading(write: () => Promise<unknown>, call: () => Finding): Operation {
-  let written: Promise<unknown> | undefined;
+  let isWritten = false;
   return {
-    prepare() {
-      written ??= write();
-      return written;
+    async prepare() {
+      if (!isWritten) await write();
+      isWritten = true;
     },
     call,
     verify: () => call().then((wrong) => wrong && `${wrong} after an earlier call had failed`),

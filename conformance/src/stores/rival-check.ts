@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { systemClock } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import { type FaultedCalls, interruptions } from '../faults-net/error-replies.ts';
-import { DAMAGED, describeVersion, type Item, METHODS, type Series } from '../items/item.ts';
+import { DAMAGED, describeVersion, type Item, METHODS, MISSING, type Series } from '../items/item.ts';
 import { succeeds } from '../items/item-ledger.ts';
 import { binary, eventually } from './calls.ts';
 import type { Client } from './client.ts';
@@ -11,7 +11,7 @@ import { ObjectClient } from './object-client.ts';
 
 /** The rival may be waiting for a lock that the interrupted call holds. */
 const RIVAL_WAIT_MS = 200;
-const [OLD, RIVAL, OWN] = [1, 2, 3];
+const [OLD, RIVAL, OWN, STALE] = [1, 2, 3, 4];
 
 /** A call, and another node's write to the same item. */
 interface Contest {
@@ -37,17 +37,21 @@ export async function contestCalls(setup: Setup): Promise<void> {
   const neighbor = store.fit({ name: 'neighbor', parts: 1, partBytes: 500 });
   await store.write(neighbor, OLD);
   let count = 0;
-  for (const contestOf of [writing, reading]) {
+  for (const { contestOf, withLateReply } of contestsOf(setup)) {
     const prepare = async (): Promise<Contest> => {
       // a new item each time, because a call that threw may still take effect
       const item = { ...neighbor, name: `contested-${count++}` };
-      const contest = contestOf(setup, item);
+      const contest = contestOf(item);
       await rival.write(item, OLD);
       await contest.prepare?.();
       await store.read(neighbor); // reconnects, so that a handshake does not count as a request of the call
       return contest;
     };
-    for (const { pauseAt, isLate, ...fault } of interruptions(await calls.countRequests((await prepare()).call))) {
+    const requests = await eventually('the store did not work without a fault', async () =>
+      calls.countRequests((await prepare()).call),
+    );
+    for (const { pauseAt, isLate, ...fault } of interruptions(requests)) {
+      if (isLate && !withLateReply) continue;
       const { when } = fault;
       const stuck = `the store did not work again after a call failed ${when}`;
       const contest = await eventually(stuck, prepare);
@@ -79,9 +83,35 @@ export async function contestCalls(setup: Setup): Promise<void> {
   }
 }
 
+/** A late reply takes seconds, so only one write and one read get it. */
+function contestsOf({ store, rival, series }: Setup): { contestOf(item: Item): Contest; withLateReply: boolean }[] {
+  const read = (item: Item): Contest =>
+    reading(
+      METHODS[series].read,
+      () => store.read(item),
+      (version) => rival.write(item, version),
+    );
+  if (!(store instanceof KeyValueClient && rival instanceof KeyValueClient))
+    return [
+      { contestOf: (item) => putting(store, rival, item), withLateReply: true },
+      { contestOf: read, withLateReply: true },
+    ];
+  const get = ({ name }: Item): Contest =>
+    reading(
+      'get()',
+      async () => (await store.get(`${name}-value`))?.length ?? MISSING,
+      (version) => rival.batch([[`${name}-value`, binary(version)]]),
+    );
+  return [
+    { contestOf: (item) => takeover(store, rival, item, binary(OLD)), withLateReply: true },
+    { contestOf: (item) => takeover(store, rival, item, undefined), withLateReply: false },
+    { contestOf: read, withLateReply: true },
+    { contestOf: get, withLateReply: false },
+  ];
+}
+
 /** An object has no condition, so either put may come last. */
-function writing({ store, rival }: Setup, item: Item): Contest {
-  if (store instanceof KeyValueClient && rival instanceof KeyValueClient) return takeover(store, rival, item);
+function putting(store: Client, rival: Client, item: Item): Contest {
   return {
     call: () => store.write(item, OWN).then(() => true),
     rival: () => rival.write(item, RIVAL),
@@ -94,12 +124,12 @@ function writing({ store, rival }: Setup, item: Item): Contest {
 }
 
 /** As in the library, the new owner writes without a condition. Whichever batch comes first, its row must remain. */
-function takeover(store: KeyValueClient, rival: KeyValueClient, { name }: Item): Contest {
+function takeover(store: KeyValueClient, rival: KeyValueClient, { name }: Item, before: Buffer | undefined): Contest {
   const [owner, row, mark] = [`${name}-owner`, `${name}-row`, `${name}-mark`];
   const put = (key: string, version: number): Write => [key, binary(version)];
   return {
-    prepare: () => rival.batch([put(owner, OLD)]),
-    call: () => store.batch([put(owner, OWN), put(row, OWN), put(mark, OWN)], put(owner, OLD)),
+    prepare: () => rival.batch([[owner, before]]),
+    call: () => store.batch([put(owner, OWN), put(row, OWN), put(mark, OWN)], [owner, before]),
     rival: () => rival.batch([put(owner, RIVAL), put(row, RIVAL)]),
     async verify(result, hasRivalWritten, when) {
       assert.ok(
@@ -115,14 +145,20 @@ function takeover(store: KeyValueClient, rival: KeyValueClient, { name }: Item):
   };
 }
 
-function reading({ store, rival, series }: Setup, item: Item): Contest {
+function reading(method: string, read: () => Promise<number>, write: (version: number) => Promise<unknown>): Contest {
   return {
-    call: () => store.read(item),
-    rival: () => rival.write(item, RIVAL),
+    // gives a client that falls back on its cache something outdated to return
+    async prepare() {
+      await write(STALE);
+      await read();
+      await write(OLD);
+    },
+    call: read,
+    rival: () => write(RIVAL),
     async verify(result = OLD, hasRivalWritten, when) {
-      const { read } = METHODS[series];
-      assert.ok(result === OLD || result === RIVAL, `${read} returned ${describeVersion(Number(result))} ${when}`);
-      assert.ok(!hasRivalWritten || (await store.read(item)) === RIVAL, `${read} kept returning old data ${when}`);
+      assert.ok(result !== STALE, `${method} returned data that was replaced before the call, ${when}; it must throw`);
+      assert.ok(result === OLD || result === RIVAL, `${method} returned ${describeVersion(Number(result))} ${when}`);
+      assert.ok(!hasRivalWritten || (await read()) === RIVAL, `${method} kept returning old data ${when}`);
     },
   };
 }

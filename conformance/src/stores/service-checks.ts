@@ -121,10 +121,13 @@ async function tryFaults(
   operation: Operation,
   faultsOf: (requests: number) => CallFault[],
 ): Promise<number> {
-  await operation.prepare?.();
-  const requests = await calls.countRequests(async () => {
-    const wrong = await operation.call('without a fault');
-    assert.ok(wrong === undefined, `${wrong} without a fault`);
+  // some connections of a pool may still be recovering from the previous operation's last fault
+  const requests = await eventually('the store did not work without a fault', async () => {
+    await operation.prepare?.();
+    return await calls.countRequests(async () => {
+      const wrong = await operation.call('without a fault');
+      assert.ok(wrong === undefined, `${wrong} without a fault`);
+    });
   });
   const faults = faultsOf(requests).filter((fault) => operation.wants?.(fault, requests) ?? true);
   for (const fault of faults) {

@@ -58,9 +58,14 @@ describe('a check that gets no answer', { timeout: 60_000 }, () => {
     expect(code).toBe(1);
   });
 
-  it('could not tell after a timeout of the driver', async () => {
-    const source = modifiedEngineSource('', "throw new DOMException('no reply', 'TimeoutError');");
-    expect((await run(source, '--only', '53')).code).toBe(3);
+  it.each([
+    ["new DOMException('no reply', 'TimeoutError')", 3],
+    ["new Error('Command timed out')", 3],
+    ["new Error('Socket timeout. Expecting data')", 3],
+    ["new TypeError('requestTimeoutMs is not a function')", 1],
+    ["new ReferenceError('timeout is not defined')", 1],
+  ])('ends after a driver throws %s with exit code %i', async (error, expected) => {
+    expect((await run(modifiedEngineSource('', `throw ${error};`), '--only', '53')).code).toBe(expected);
   });
 
   it.each([

@@ -1,7 +1,7 @@
 import { openServiceWorld, runScorecard } from '@robustmq/conformance';
 import { expect, onTestFinished, test } from 'vitest';
 import httpStore, { objectService } from './http-store.ts';
-import { keyValue, objects, sessionService } from './session-store.ts';
+import { keyValue, objects, sessionService, slowToRecover } from './session-store.ts';
 
 async function resultOf(engine, id: string, bug: string, { port, close }): Promise<string> {
   onTestFinished(close);
@@ -21,6 +21,9 @@ test.for([
   ['KV-023', 'resends if late', /batch\(\) overwrote .* before reply 2 of 2, and then it arrived late/],
   ['KV-023', 'repeats the batch', /batch\(\) returned false but changed a key .* reply 2 of 2/],
   ['KV-023', 'reuses a connection after giving up', /range\(\) returned the reply to another call.* arrived late/],
+  ['KV-023', 'resends a claim', /batch\(\) overwrote .* and then the connection broke/],
+  ['KV-023', 'answers a failed get from a cache', /get\(\) returned data that was replaced before the call/],
+  ['KV-023', 'answers a failed range from a cache', /range\(\) returned data that was replaced before the call/],
   ['OBJECT-023', 'is correct', /^passed/],
   ['OBJECT-023', 'resends if broken', /^passed/],
   ['OBJECT-023', 'reuses a connection after giving up', /get\(\) returned the reply to another call.* arrived late/],
@@ -28,6 +31,14 @@ test.for([
 ])('%s judges a client that %s', { timeout: 60_000 }, async ([id, bug, result]) => {
   expect(await resultOf(id === 'KV-023' ? keyValue : objects, id, bug, await sessionService())).toMatch(result);
 });
+
+test.for(['KV-014', 'KV-023'])(
+  '%s passes a client whose connections recover in turn',
+  { timeout: 60_000 },
+  async (id) => {
+    expect(await resultOf(slowToRecover, id, 'is correct', await sessionService())).toBe('passed');
+  },
+);
 
 test('OBJECT-023 passes an HTTP client that retries and ignores its signal', { timeout: 60_000 }, async () => {
   const requestTimeoutMs = { type: 'integer', default: 100 };

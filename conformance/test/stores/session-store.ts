@@ -81,22 +81,54 @@ function openSession({ address, bug }) {
   return { send, inTurn, close: () => socket?.destroy() };
 }
 
-export const keyValue = storeEngine('key-value', (config) => {
+function openKeyValue(config) {
   const { send, inTurn, close } = openSession(config);
   const batch = async (changes, condition) => {
     if (condition) await send(['guard', hex(condition.key), hex(condition.value)]);
     return await send(['commit', changes.map(({ key, value }) => [hex(key), hex(value)])]);
   };
+  const cache = new Map<string, unknown>();
+  const read = (...request) =>
+    inTurn(() => send(request)).then(
+      (reply) => cache.set(`${request}`, reply).get(`${request}`),
+      (error) => {
+        if (config.bug !== `answers a failed ${request[0]} from a cache` || !cache.has(`${request}`)) throw error;
+        return cache.get(`${request}`);
+      },
+    );
+  const afterFailure = (error, changes, condition) => {
+    if (config.bug === 'repeats the batch') return batch(changes, condition);
+    if (config.bug === 'resends a claim' && condition && !condition.value) return batch(changes, undefined);
+    throw error;
+  };
   return {
-    get: (key) => inTurn(() => send(['get', hex(key)])).then(bytesOf),
+    get: (key) => read('get', hex(key)).then(bytesOf),
     async range({ gte, lt }) {
-      const rows = await inTurn(() => send(['range', hex(gte), hex(lt)]));
+      const rows = await read('range', hex(gte), hex(lt));
       return Array.isArray(rows) ? rows.map((row) => row.map(bytesOf)) : [];
     },
-    batch: (...args) =>
-      inTurn(() => (config.bug === 'repeats the batch' ? batch(...args).catch(() => batch(...args)) : batch(...args))),
+    batch: (...args) => inTurn(() => batch(...args).catch((error) => afterFailure(error, ...args))),
     close,
   };
+}
+
+export const keyValue = storeEngine('key-value', openKeyValue);
+
+/** A correct store. After a fault, the connection of each method comes back by itself, and fails its first call. */
+export const slowToRecover = storeEngine('key-value', (config) => {
+  const store = openKeyValue(config);
+  const reconnecting = new Set<string>();
+  const methods = ['get', 'range', 'batch'];
+  const guarded =
+    (method: string) =>
+    async (...args) => {
+      if (reconnecting.delete(method)) throw new Error('not connected');
+      return await store[method](...args).catch((error) => {
+        for (const each of methods) reconnecting.add(each);
+        throw error;
+      });
+    };
+  return { ...store, ...Object.fromEntries(methods.map((method) => [method, guarded(method)])) };
 });
 
 export const objects = storeEngine('object-store', (config) => {
