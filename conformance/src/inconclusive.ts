@@ -7,8 +7,8 @@ import { Inconclusive } from './check.ts';
 import type { ServiceAddress } from './service-world.ts';
 
 const NO_ANSWER_CODES: readonly unknown[] = ['TIMEOUT', 'ETIMEDOUT', 'ECONNREFUSED', 'TimeoutError'];
-/** Many drivers, such as ioredis and pg, name a timeout only in the message. */
-const TIMEOUT_TEXT = /\b(timed out|timeout)\b/i;
+/** Many drivers, such as ioredis and pg, name a timeout only in the message, and child processes report only that. */
+const NO_ANSWER_TEXT = /\b(timed out|timeout|ETIMEDOUT|ECONNREFUSED)\b/i;
 const MAX_CAUSES = 10;
 const CONNECT_MS = 2000;
 const HANG_UP_MS = 100;
@@ -20,7 +20,7 @@ export function gotNoAnswer(error: unknown): boolean {
     const { code, name } = Object(at);
     if (at instanceof Inconclusive || NO_ANSWER_CODES.includes(code) || NO_ANSWER_CODES.includes(name)) return true;
     const isBug = at instanceof TypeError || at instanceof ReferenceError;
-    if (!(at.cause instanceof Error)) return !isBug && TIMEOUT_TEXT.test(at.message);
+    if (!(at.cause instanceof Error)) return !isBug && NO_ANSWER_TEXT.test(at.message);
   }
   return false;
 }

@@ -85,27 +85,33 @@ interface Interruption extends CallFault {
   readonly pauseAt: 'beforeRequest' | 'beforeReply';
   /** The pause lasts until the caller has given up. */
   readonly isLate: boolean;
+  /** The client's other connections break during the pause, and with them a transaction that it began there. */
+  readonly breaksOthers: boolean;
 }
 
+const NO_FAULT: LinkFault = { how: 'delay-request', forMs: 0 };
+const OTHERS_BROKE = 'the other connections broke';
 const INTERRUPTIONS: readonly (readonly [Interruption['pauseAt'], LinkFault, string])[] = [
   ['beforeRequest', { how: 'refuse' }, 'the connection broke'],
   ['beforeRequest', { how: 'cut' }, 'only part of it arrived'],
   ['beforeRequest', { how: 'drop-reply' }, 'its reply was lost'],
   ['beforeRequest', { how: 'refuse', http: 503 }, 'it got HTTP 503'],
-  ['beforeRequest', { how: 'delay-request', forMs: 0 }, 'it arrived'],
+  ['beforeRequest', NO_FAULT, 'it arrived'],
   ['beforeReply', { how: 'drop-reply' }, 'it was lost'],
   ['beforeReply', { how: 'drop-reply', http: 'truncate' }, 'its body was truncated'],
   ['beforeReply', { how: 'delay', forMs: 0 }, 'it arrived late'],
+  ['beforeReply', NO_FAULT, OTHERS_BROKE],
 ];
 
 /** Each kind of fault, after a pause at each request and reply of a call. */
 export function interruptions(requests: number): Interruption[] {
   return positions(requests).flatMap((nth) =>
-    INTERRUPTIONS.map(([pauseAt, fault, then]) => ({
+    INTERRUPTIONS.filter(([, , then]) => then !== OTHERS_BROKE || nth < requests).map(([pauseAt, fault, then]) => ({
       nth,
       fault,
       pauseAt,
       isLate: fault.how === 'delay' && nth === requests,
+      breaksOthers: then === OTHERS_BROKE,
       lastsMs: 0,
       when: `when another node wrote before ${pauseAt === 'beforeReply' ? 'reply' : 'request'} ${nth} of ${requests}, and then ${then}`,
     })),

@@ -37,6 +37,6 @@ export interface LinkFault {
   onHttp?(): void;
   /** @internal The request waits for this, and is then hit by the fault. */
   beforeRequest?(): Promise<void>;
-  /** @internal The reply waits for this, and is then hit by the fault. */
-  beforeReply?(): Promise<void>;
+  /** @internal The reply waits for this, and is then hit by the fault. `breakOthers` ends the other connections. */
+  beforeReply?(breakOthers: () => void): Promise<void>;
 }

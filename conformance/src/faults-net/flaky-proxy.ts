@@ -122,6 +122,9 @@ class LoopbackProxy implements FlakyProxy {
       cutAt: (bytes) => Math.floor(this.#random.next() * bytes),
       next: () => this.#faults.next(),
       hold: () => this.#faults.hold(),
+      breakOthers: () => {
+        for (const other of this.#connections) if (other !== connection) other.end();
+      },
       ended: () => void this.#connections.delete(connection),
     });
     this.#connections.add(connection);
@@ -133,6 +136,7 @@ interface ConnectionOptions {
   cutAt(bytes: number): number;
   next(): LinkFault | undefined;
   hold(): (hasArrived: boolean) => void;
+  breakOthers(): void;
   ended(): void;
 }
 
@@ -272,7 +276,7 @@ class ProxiedConnection {
   #onServiceData(bytes: Buffer): void {
     if (this.#divert !== undefined) return;
     if (this.#beforeReply !== undefined) {
-      postpone(this.#service, bytes, this.#beforeReply());
+      postpone(this.#service, bytes, this.#beforeReply(this.#options.breakOthers));
       this.#beforeReply = undefined;
       return;
     }

@@ -1,4 +1,3 @@
-import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { systemClock, type Timer } from '@robustmq/core';
@@ -32,6 +31,6 @@ export async function killWriter(start: WriterStart, delayMs: number): Promise<n
   child.send(start, () => {}); // a failed send shows as a process without writes
   await once(child, 'close').finally(() => timer?.cancel());
   const acknowledged = start.first + writes - 1;
-  assert.ok(writes > 0 && (child.killed || acknowledged === start.last), `the writing process failed: ${stderr}`);
-  return acknowledged;
+  if (writes > 0 && (child.killed || acknowledged === start.last)) return acknowledged;
+  throw new Error(`the writing process failed: ${stderr}`);
 }

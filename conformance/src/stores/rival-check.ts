@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { setTimeout } from 'node:timers/promises';
 import { systemClock } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import { type FaultedCalls, interruptions } from '../faults-net/error-replies.ts';
@@ -11,6 +12,8 @@ import { ObjectClient } from './object-client.ts';
 
 /** The rival may be waiting for a lock that the interrupted call holds. */
 const RIVAL_WAIT_MS = 200;
+/** Long enough for a client that reconnects by itself. */
+const RECONNECT_MS = 300;
 const [OLD, RIVAL, OWN, STALE] = [1, 2, 3, 4];
 
 /** A call, and another node's write to the same item. */
@@ -50,7 +53,7 @@ export async function contestCalls(setup: Setup): Promise<void> {
     const requests = await eventually('the store did not work without a fault', async () =>
       calls.countRequests((await prepare()).call),
     );
-    for (const { pauseAt, isLate, ...fault } of interruptions(requests)) {
+    for (const { pauseAt, isLate, breaksOthers, ...fault } of interruptions(requests)) {
       if (isLate && !withLateReply) continue;
       const { when } = fault;
       const stuck = `the store did not work again after a call failed ${when}`;
@@ -59,16 +62,23 @@ export async function contestCalls(setup: Setup): Promise<void> {
       let paused: Promise<void> | undefined;
       let rivalWrite: Promise<boolean> | undefined;
       let nextRead: Promise<number | undefined> | undefined;
-      const pause = async (): Promise<void> => {
+      const pause = async (breakOthers?: () => void): Promise<void> => {
         rivalWrite = succeeds(contest.rival());
         await settlesWithin(systemClock, RIVAL_WAIT_MS, rivalWrite);
+        if (breaksOthers) {
+          breakOthers?.();
+          await setTimeout(RECONNECT_MS);
+        }
         if (isLate && store instanceof ObjectClient) store.abortLastCall();
         if (isLate) await settlesWithin(systemClock, lateMs, succeeds(call));
         nextRead = store
           .read(neighbor)
           .catch((error) => (error instanceof assert.AssertionError ? DAMAGED : undefined));
       };
-      const interrupted = { ...fault, fault: { ...fault.fault, [pauseAt]: () => (paused = pause()) } };
+      const interrupted = {
+        ...fault,
+        fault: { ...fault.fault, [pauseAt]: (breakOthers?: () => void) => (paused = pause(breakOthers)) },
+      };
       const result = await calls.run(interrupted, async () => {
         call = contest.call();
         await succeeds(call);
@@ -134,7 +144,7 @@ function takeover(store: KeyValueClient, rival: KeyValueClient, { name }: Item, 
     async verify(result, hasRivalWritten, when) {
       assert.ok(
         !hasRivalWritten || (await rival.get(row))?.length === RIVAL,
-        `batch() overwrote the data of a new owner although its condition no longer held, ${when}. The client must not resend requests; in ioredis, set autoResendUnfulfilledCommands and enableOfflineQueue to false`,
+        `batch() overwrote the data of a new owner although its condition no longer held, ${when}. The client must not resend a request, or continue a transaction, on a new connection; in ioredis, set autoResendUnfulfilledCommands and enableOfflineQueue to false`,
       );
       const isApplied = (await rival.get(mark)) !== undefined;
       assert.ok(

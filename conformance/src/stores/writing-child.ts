@@ -1,6 +1,7 @@
 /** Writes ever higher versions to the author's store until it is killed, and reports each one that was acknowledged. */
 import { writeSync } from 'node:fs';
 import nodeModule from 'node:module';
+import { errorMessage } from '@robustmq/core/internal';
 import { connect, type Target } from './connect.ts';
 
 export interface WriterStart {
@@ -14,7 +15,14 @@ export interface WriterStart {
 const REPORT_FD = 3;
 
 process.once('disconnect', () => process.exit());
-process.once('message', async ({ module, target, first, last }: WriterStart) => {
+process.once('message', (start: WriterStart) =>
+  write(start).catch((error: unknown) => {
+    writeSync(process.stderr.fd, errorMessage(error));
+    process.exit(1);
+  }),
+);
+
+async function write({ module, target, first, last }: WriterStart): Promise<void> {
   const client = await connect((await import(module)).default, target);
   nodeModule.flushCompileCache?.(); // a killed process does not save it
   for (let version = first; version <= last; version++) {
@@ -22,4 +30,4 @@ process.once('message', async ({ module, target, first, last }: WriterStart) => 
     writeSync(REPORT_FD, '.');
   }
   process.kill(process.pid, 'SIGKILL');
-});
+}

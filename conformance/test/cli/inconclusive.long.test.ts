@@ -85,6 +85,21 @@ describe('a check that gets no answer', { timeout: 60_000 }, () => {
     expect(stdout.includes(`the service at ${service} is down`)).toBe(expected === 3);
     expect(code).toBe(expected);
   });
+
+  it('could not tell if a child process of a check finds the service down, without --service', async () => {
+    const config = JSON.stringify({ code: 'ECONNREFUSED' });
+    const source = `import engine from ${JSON.stringify(fileURLToPath(new URL('../stores/key-value.ts', import.meta.url)))};
+      const open = () => Promise.reject(Object.assign(new Error('connect ECONNREFUSED'), ${config}));
+      export default { ...engine, store: { ...engine.store, open } };`;
+    const { code, stdout } = await run(source, '--only', 'KV-013,KV-020');
+    expect(stdout.match(/^(COULD NOT TELL|FAILED) store \S+|^ {2}seen .*/gm)).toEqual([
+      'COULD NOT TELL store KV-013',
+      '  seen  the writing process failed: open() threw: connect ECONNREFUSED',
+      'COULD NOT TELL store KV-020',
+      '  seen  open() threw: connect ECONNREFUSED',
+    ]);
+    expect(code).toBe(3);
+  });
 });
 
 describe('the time limit', () => {

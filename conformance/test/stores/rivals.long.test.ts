@@ -21,6 +21,7 @@ test.for([
   ['KV-023', 'resends if late', /batch\(\) overwrote .* before reply 2 of 2, and then it arrived late/],
   ['KV-023', 'repeats the batch', /batch\(\) returned false but changed a key .* reply 2 of 2/],
   ['KV-023', 'reuses a connection after giving up', /range\(\) returned the reply to another call.* arrived late/],
+  ['KV-023', 'reads on a second connection', /batch\(\) overwrote .* 2 of 3, and then the other connections broke/],
   ['KV-023', 'resends a claim', /batch\(\) overwrote .* and then the connection broke/],
   ['KV-023', 'answers a failed get from a cache', /get\(\) returned data that was replaced before the call/],
   ['KV-023', 'answers a failed range from a cache', /range\(\) returned data that was replaced before the call/],

@@ -83,8 +83,10 @@ function openSession({ address, bug }) {
 
 function openKeyValue(config) {
   const { send, inTurn, close } = openSession(config);
+  const second = openSession(config);
   const batch = async (changes, condition) => {
     if (condition) await send(['guard', hex(condition.key), hex(condition.value)]);
+    if (condition && config.bug === 'reads on a second connection') await second.send(['get', hex(condition.key)]);
     return await send(['commit', changes.map(({ key, value }) => [hex(key), hex(value)])]);
   };
   const cache = new Map<string, unknown>();
@@ -108,7 +110,7 @@ function openKeyValue(config) {
       return Array.isArray(rows) ? rows.map((row) => row.map(bytesOf)) : [];
     },
     batch: (...args) => inTurn(() => batch(...args).catch((error) => afterFailure(error, ...args))),
-    close,
+    close: () => void [close(), second.close()],
   };
 }
 
