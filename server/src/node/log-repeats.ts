@@ -102,8 +102,11 @@ export class LogRepeats {
 
 /** Lines with the same key report the same fault. Numbers in an error's message are ignored. */
 function keyOf({ time: _time, err, ...fields }: LogEntry): string {
-  const message = String(err?.message ?? JSON.stringify(err));
-  if (!OUTAGE_CODES.test(String(err?.code))) return JSON.stringify([fields, message.replace(/\b\d+\b/g, '')]);
+  // a health report has its error as text, which starts with the code
+  const isReport = err === undefined && typeof fields.detail === 'string';
+  const message = String(isReport ? fields.detail : (err?.message ?? JSON.stringify(err)));
+  const code = isReport ? message.split(':')[0] : err?.code;
+  if (!OUTAGE_CODES.test(String(code))) return JSON.stringify([fields, message.replace(/\b\d+\b/g, '')]);
   // removes the keys of objects, but not the store's URL
   const cause = message.split(' ').filter((word) => !/^[^:]*\//.test(word));
   return JSON.stringify([fields.level, fields.msg, fields.engine, cause.join(' ').replace(/\b\d+\b(?= )/g, '')]);

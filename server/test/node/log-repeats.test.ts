@@ -27,6 +27,15 @@ test('a lasting fault is logged once, then summarized at growing intervals of up
   expect(lines.reduce((sum, { repeated = 1 }) => sum + repeated, 0)).toBe(4 * 60 * 6);
 });
 
+test("an instance's health is logged once for each cause, whichever object met it", () => {
+  const { lines, logger } = world();
+  const report = (error) =>
+    logger.warn({ engine: 'cold', status: 'failed', detail: `${error.code}: ${error.message}` }, 'engine health');
+  for (const key of ['c/a', 'c/probe/b', 'c/c']) report(denied(key));
+  report(new StorageError('STORE_UNAVAILABLE', 'PUT c/a: refused'));
+  expect(lines.map(({ detail }) => detail.split(':')[0])).toEqual(['STORE_DENIED', 'STORE_UNAVAILABLE']);
+});
+
 test('another cause, instance or damaged segment is logged at once', () => {
   const { lines, logger } = world();
   logger.warn({ err: denied('c/1') }, 'failed');
