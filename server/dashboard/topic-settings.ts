@@ -113,7 +113,8 @@ export async function alter({ topic, altered }: AlterProps, settings: object): P
     answer = await call('PATCH', address, { settings });
   } catch (error) {
     if (!(error instanceof Error) || error.name !== 'WEAKER_DURABILITY') throw error;
-    if (!ask(`${error.message}\n\nAllow weaker durability?`)) return undefined;
+    // the hint names the command's flag
+    if (!ask(`${error.message.replace(/\. Pass --.*/, '.')}\n\nAllow weaker durability?`)) return undefined;
     answer = await call('PATCH', address, { settings, allowWeakerDurability: true });
   }
   altered();

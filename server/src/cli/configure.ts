@@ -19,6 +19,6 @@ export async function configure({ flags, io }: Call, options: Partial<LoadConfig
 
 /** No file is read unless it is named, which surprises those who have just written one. */
 export function unusedFileWarnings({ file }: Config, cwd: string): string[] {
-  if (file !== undefined || !existsSync(join(cwd, 'robust.yaml'))) return [];
-  return ['robust.yaml in this folder is not used. To use it, add -c robust.yaml'];
+  const unused = file === undefined ? ['robust.yaml', 'robust.yml'].filter((name) => existsSync(join(cwd, name))) : [];
+  return unused.map((name) => `${name} in this folder is not used. To use it, add -c ${name}`);
 }

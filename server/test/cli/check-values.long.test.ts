@@ -19,6 +19,18 @@ const rule = (more) => `access: { rules: [{ effect: deny, user: a, operations: [
 const etcd = (more) => `meta: { use: etcd, ${more} }`;
 
 test.each([
+  ['', /meta\.tokenFile: it is not set\. The first start fails/],
+  ['tokenFile: "${DIR}/empty"', /meta\.tokenFile: the token in .* has only 0 characters\. The first start fails/],
+  ['tokenFile: "${DIR}/r.yaml.token"', /^(?!.*tokenFile)/s],
+])('check says whether a new member has a token: %j', (setting, warning) =>
+  withFile(`meta: { addrs: ["127.0.0.1:9701"], ${setting} }`, async (options) => {
+    await writeFile(join(options.cwd, 'empty'), '');
+    await writeFile(join(options.cwd, 'r.yaml.token'), 'a secret that is long enough');
+    expect(await check(options)).toMatchObject({ code: 0, error: expect.stringMatching(warning) });
+  }),
+);
+
+test.each([
   ['admin: { host: "localhost:9644" }', 'admin.host: "localhost:9644" has a port'],
   ['cluster: { host: "[::1]" }', 'cluster.host: "[::1]" has brackets'],
   ['meta: { host: 10.0.0.0/8 }', 'meta.host: "10.0.0.0/8" is a network'],

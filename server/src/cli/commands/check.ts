@@ -1,5 +1,7 @@
 import { RobustError, silentLogger } from '@robustmq/core';
 import { type Config, ConfigError, type ConfigIssue } from '@robustmq/core/config';
+import { errorMessage } from '@robustmq/core/internal';
+import { raftDirOf } from '../../node/data-directory.ts';
 import { problemText } from '../../node/readiness.ts';
 import { securityWarnings } from '../../node/security-warnings.ts';
 import { CONFIG_FLAGS, type Command, JSON_FLAG, printResult } from '../command.ts';
@@ -23,6 +25,7 @@ export const check: Command = {
       ...(await memoryPlanOf(config)).warnings(),
       ...clashWarnings(config),
       ...joinWarnings(config),
+      ...(await tokenWarnings(config)),
       ...securityWarnings(config).map(problemText),
     ];
     for (const warning of warnings) call.io.error(`warning: ${warning}\n`);
@@ -39,6 +42,19 @@ export const check: Command = {
 function joinWarnings({ node, meta: { addrs = [] } }: Config): string[] {
   if (node.disposable !== true || addrs.length > 0) return [];
   return ['node.disposable: this broker cannot find its cluster. Set meta.addrs, or start it with --join HOST:PORT'];
+}
+
+/** Not an error: `--token-file` may supply the token, and a node needs the file only until it has joined. */
+async function tokenWarnings({ data, meta: { use, addrs = [], tokenFile } }: Config): Promise<string[]> {
+  if (use === 'etcd' || addrs.length === 0) return [];
+  const [{ isRaftMember }, { readToken }] = await Promise.all([
+    import('@robustmq/meta'),
+    import('@robustmq/meta/internal'),
+  ]);
+  if (await isRaftMember(raftDirOf(data))) return [];
+  const problem =
+    tokenFile === undefined ? 'it is not set' : await readToken(tokenFile).then(() => undefined, errorMessage);
+  return problem === undefined ? [] : [`meta.tokenFile: ${problem}. The first start fails, unless it has --token-file`];
 }
 
 /**
