@@ -6,23 +6,34 @@ import { settlesWithin } from '@robustmq/core/internal';
 import { Inconclusive } from './check.ts';
 import type { ServiceAddress } from './service-world.ts';
 
-const NO_ANSWER_CODES: readonly unknown[] = ['TIMEOUT', 'ETIMEDOUT', 'ECONNREFUSED', 'TimeoutError'];
-/** Many drivers, such as ioredis and pg, name a timeout only in the message, and child processes report only that. */
-const NO_ANSWER_TEXT = /\b(timed out|timeout|ETIMEDOUT|ECONNREFUSED)\b/i;
+/** Drivers say this in an error's code, name or message. Child processes report only the message. */
+const NO_ANSWER = /\b(timed out|timeout(error)?|deadline.exceeded|ETIMEDOUT|ECONNREFUSED)\b/i;
 const MAX_CAUSES = 10;
 const CONNECT_MS = 2000;
 const HANG_UP_MS = 100;
 
 /** Whether a time limit ended the check or a connection was refused, in the suite, the engine or its driver. */
 export function gotNoAnswer(error: unknown): boolean {
-  for (let at = error, depth = 0; at instanceof Error && depth < MAX_CAUSES; at = at.cause, depth++) {
-    if (at instanceof AssertionError) return false;
-    const { code, name } = Object(at);
-    if (at instanceof Inconclusive || NO_ANSWER_CODES.includes(code) || NO_ANSWER_CODES.includes(name)) return true;
-    const isBug = at instanceof TypeError || at instanceof ReferenceError;
-    if (!(at.cause instanceof Error)) return !isBug && NO_ANSWER_TEXT.test(at.message);
-  }
-  return false;
+  const chain = chainOf(error);
+  if (chain[0] instanceof Inconclusive) return true;
+  const saysSo = (at: Error): boolean =>
+    at instanceof Inconclusive || NO_ANSWER.test(`${Object(at).code} ${at.name} ${at.message}`);
+  return !isBug(error) && chain.some(saysSo);
+}
+
+/** Whether the error is a wrong result or a mistake in code, which no state of the service explains. */
+export function isBug(error: unknown): boolean {
+  const chain = chainOf(error);
+  const root = chain.at(-1);
+  return (
+    root instanceof TypeError || root instanceof ReferenceError || chain.some((at) => at instanceof AssertionError)
+  );
+}
+
+function chainOf(error: unknown): Error[] {
+  const chain: Error[] = [];
+  for (let at = error; at instanceof Error && chain.length < MAX_CAUSES; at = at.cause) chain.push(at);
+  return chain;
 }
 
 /** A container's forwarded port accepts connections while its service is down, and closes them at once. */

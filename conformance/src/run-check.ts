@@ -52,6 +52,8 @@ export interface RunOptions {
   onNotTested?(reason: string): void;
 }
 
+const foundDown = new WeakSet<ServiceAddress>();
+
 /** True when the check belongs on this stage. */
 export function belongsOn(check: Check, kind: Stage['kind']): boolean {
   return check.subject === 'log' || check.subject === kind;
@@ -81,6 +83,10 @@ export async function runCheck(
   // most claims depend only on the declared capabilities, so do not open a harness for an unclaimed check
   const claimed = (canCrash: boolean): boolean => isClaimed(check, definition, stage.kind, { canCrash });
   if (!claimed(true)) return false;
+  // a driver that waits for its service would use up the time limit of every check
+  const { serviceAddress: service } = options;
+  if (service !== undefined && foundDown.has(service) && (await isDown(service)))
+    throw await checkFailure(check, options, new Inconclusive('the check did not start'));
   const timeoutMs = timeoutOf(check, options);
   deadlines.scale = Math.max(1, (options.timeoutMs ?? 0) / DEFAULT_TIMEOUT_MS);
   // the harness's timers do not keep the process alive, so it could otherwise exit in the middle of a check
@@ -177,10 +183,11 @@ async function checkFailure(check: Check, options: RunOptions, thrown: unknown):
   const { id, level, promise, why } = check;
   const { command = commandFor({}), serviceAddress: service } = options;
   const seed = thrown instanceof FailedWithSeed ? thrown.seed : (options.seed ?? 1);
-  const error =
-    service !== undefined && (await isDown(service))
-      ? new Inconclusive(`the service at ${service.host}:${service.port} is down`, { cause: thrown })
-      : thrown;
+  let error = thrown;
+  if (service !== undefined && (await isDown(service))) {
+    foundDown.add(service);
+    error = new Inconclusive(`the service at ${service.host}:${service.port} is down`, { cause: thrown });
+  }
   const isInconclusive = gotNoAnswer(error);
   const seen = error instanceof Error ? error.message : String(error);
   const lines = [

@@ -110,7 +110,7 @@ export function interruptions(requests: number): Interruption[] {
       nth,
       fault,
       pauseAt,
-      isLate: fault.how === 'delay' && nth === requests,
+      isLate: fault.how === 'delay' && nth >= requests - 1,
       breaksOthers: then === OTHERS_BROKE,
       lastsMs: 0,
       when: `when another node wrote before ${pauseAt === 'beforeReply' ? 'reply' : 'request'} ${nth} of ${requests}, and then ${then}`,

@@ -22,6 +22,17 @@ export function call<T>(what: string, method: () => T | Promise<T>): Promise<T> 
   return withDeadline(result, CALL_TIMEOUT_MS, (ms) => `${what} did not end within ${ms} ms`);
 }
 
+/** A call has kept failing. */
+export class Stuck extends Error {
+  /** Repeats the call for as long again. */
+  readonly retry: () => Promise<unknown>;
+
+  constructor(message: string, cause: unknown, retry: () => Promise<unknown>) {
+    super(message, { cause });
+    this.retry = retry;
+  }
+}
+
 /** Repeats a call while the store recovers from a fault. A wrong result is not retried. */
 export async function eventually<T>(failure: string, method: () => Promise<T>, ms: number = RECOVERY_MS): Promise<T> {
   for (const deadline = systemClock.monotonic() + ms * deadlines.scale; ; await setTimeout(RETRY_MS))
@@ -29,7 +40,8 @@ export async function eventually<T>(failure: string, method: () => Promise<T>, m
       return await method();
     } catch (cause) {
       if (cause instanceof assert.AssertionError) throw cause;
-      if (systemClock.monotonic() > deadline) throw new Error(`${failure}: ${errorMessage(cause)}`, { cause });
+      if (systemClock.monotonic() > deadline)
+        throw new Stuck(`${failure}: ${errorMessage(cause)}`, cause, () => eventually(failure, method, ms));
     }
 }
 

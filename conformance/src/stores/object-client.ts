@@ -19,6 +19,9 @@ interface SizeSettings {
   readonly partBytes?: number;
 }
 
+/** A client that retries may start its listing again a few times. */
+const MAX_LISTING_REPEATS = 25;
+
 /** Calls the author's store under a prefix, and checks the types of its results. */
 export class ObjectClient implements Client {
   readonly #store: ObjectStore;
@@ -52,9 +55,16 @@ export class ObjectClient implements Client {
 
   async list(prefix: string): Promise<ObjectEntry[]> {
     const entries: ObjectEntry[] = [];
+    const keys = new Set<unknown>();
+    const isLooping = (): boolean => entries.length > MAX_LISTING_REPEATS * keys.size;
     await call(`list() of "${prefix}"`, async () => {
-      for await (const entry of this.#store.list(this.#root + prefix, this.#newSignal())) entries.push(entry);
+      for await (const entry of this.#store.list(this.#root + prefix, this.#newSignal())) {
+        entries.push(entry);
+        keys.add(entry?.key ?? entry);
+        if (isLooping()) break;
+      }
     });
+    assert.ok(!isLooping(), `list() of "${prefix}" yielded the same objects again and again; ask for the next page`);
     return entries.map((entry) => {
       if (typeof entry?.key !== 'string' || typeof entry.size !== 'number')
         assert.fail(`list() yielded ${shown(entry)} instead of { key: string, size: number }`);

@@ -146,7 +146,12 @@ function takeover(store: KeyValueClient, rival: KeyValueClient, { name }: Item, 
         !hasRivalWritten || (await rival.get(row))?.length === RIVAL,
         `batch() overwrote the data of a new owner although its condition no longer held, ${when}. The client must not resend a request, or continue a transaction, on a new connection; in ioredis, set autoResendUnfulfilledCommands and enableOfflineQueue to false`,
       );
+      const isSeen = (await store.get(mark)) !== undefined;
       const isApplied = (await rival.get(mark)) !== undefined;
+      assert.ok(
+        isApplied || !isSeen,
+        `get() returned data that another node cannot read, ${when}. Close a connection whose transaction has failed`,
+      );
       assert.ok(
         result !== !isApplied,
         `batch() ${isApplied ? 'returned false but changed a key' : 'resolved but changed nothing'} ${when}; it must throw if it does not know the outcome`,

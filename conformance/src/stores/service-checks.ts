@@ -9,9 +9,10 @@ import {
   NO_TRAFFIC,
   NOT_HTTP,
 } from '../faults-net/error-replies.ts';
+import { isBug } from '../inconclusive.ts';
 import { METHODS, MISSING, type Series } from '../items/item.ts';
-import { ItemLedger } from '../items/item-ledger.ts';
-import { eventually } from './calls.ts';
+import { ItemLedger, succeeds } from '../items/item-ledger.ts';
+import { eventually, Stuck } from './calls.ts';
 import type { Client } from './client.ts';
 import { type Operation, operationsOf } from './operations.ts';
 import { contestCalls } from './rival-check.ts';
@@ -23,7 +24,7 @@ const MAX_LATE_MS = 5000;
 
 /** Checks of a store behind a network. */
 export function serviceChecks(series: Series): StoreCheck<Client>[] {
-  return [
+  const checks: StoreCheck<Client>[] = [
     {
       ...COMMON,
       id: `${series}-014`,
@@ -101,6 +102,22 @@ export function serviceChecks(series: Series): StoreCheck<Client>[] {
       },
     },
   ];
+  return checks.map((check) => ({
+    ...check,
+    run: (connections, trial) => check.run(connections, trial).catch((error) => findCulprit(error, connections)),
+  }));
+}
+
+/** A new connection shows whether a store that keeps failing is stuck itself, or its service is out. */
+async function findCulprit(error: unknown, connections: Connections<Client>): Promise<never> {
+  if (!(error instanceof Stuck) || isBug(error)) throw error;
+  const isServiceUp = await succeeds(connections.open(3).then((fresh) => fresh.readVersions()));
+  // the service may have come back just now
+  if (isServiceUp && !(await succeeds(error.retry())))
+    throw Object.assign(new assert.AssertionError({ message: `${error.message}, although a new connection works` }), {
+      cause: error.cause,
+    });
+  throw new Inconclusive(error.message, { cause: error.cause });
 }
 
 async function connectOnLink(

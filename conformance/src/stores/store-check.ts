@@ -1,8 +1,9 @@
 import { join } from 'node:path';
 import { type EngineDefinition, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
-import { type Check, type Claim, type EngineTrial, type Requirement, workshopOf } from '../check.ts';
+import { type Check, type Claim, type EngineTrial, Inconclusive, type Requirement, workshopOf } from '../check.ts';
 import { withTempDir } from '../faults/scratch.ts';
+import { isBug } from '../inconclusive.ts';
 import { all } from './calls.ts';
 import type { Client } from './client.ts';
 import { connect, type Target } from './connect.ts';
@@ -45,6 +46,7 @@ export class Connections<C extends Client> {
   readonly #dir: string;
   readonly #root: string;
   readonly #open: C[] = [];
+  #hasOpened = false;
 
   constructor(definition: EngineDefinition, config: () => unknown, dir: string) {
     this.#definition = definition;
@@ -61,10 +63,18 @@ export class Connections<C extends Client> {
   }
 
   async open(node = 1, config: unknown = this.#config()): Promise<C> {
-    // checks are selected by the store's kind
-    const client = (await connect(this.#definition, { ...this.target(node), config })) as C;
-    this.#open.push(client);
-    return client;
+    const isFirst = !this.#hasOpened;
+    this.#hasOpened = true;
+    try {
+      // checks are selected by the store's kind
+      const client = (await connect(this.#definition, { ...this.target(node), config })) as C;
+      this.#open.push(client);
+      return client;
+    } catch (error) {
+      // nothing has been tested yet, and the service may be starting, stopping or refusing the login
+      const isUnavailable = isFirst && this.#definition.capabilities.placement === 'cluster' && !isBug(error);
+      throw isUnavailable && error instanceof Error ? new Inconclusive(error.message, { cause: error.cause }) : error;
+    }
   }
 
   /** The connections of two nodes if the store is shared, otherwise the same connection twice. */

@@ -12,6 +12,11 @@ import { emptyFolder, modifiedEngineSource } from './engines.ts';
 const HANGS = modifiedEngineSource('', 'engine.list = () => new Promise(() => {});');
 const REMOTE = `export { default } from ${JSON.stringify(fileURLToPath(new URL('../stores/remote.ts', import.meta.url)))};`;
 
+const failsToOpen = (error: string) => `
+  import engine from ${JSON.stringify(fileURLToPath(new URL('../stores/key-value.ts', import.meta.url)))};
+  let opens = 0;
+  export default { ...engine, store: { ...engine.store, open: () => Promise.reject(${error}) } };`;
+
 async function run(source: string, ...flags: string[]) {
   await using folder = await emptyFolder();
   await folder.write('engine.mjs', source);
@@ -62,6 +67,8 @@ describe('a check that gets no answer', { timeout: 60_000 }, () => {
     ["new DOMException('no reply', 'TimeoutError')", 3],
     ["new Error('Command timed out')", 3],
     ["new Error('Socket timeout. Expecting data')", 3],
+    ["new Error('connection timeout', { cause: new Error('terminated') })", 3],
+    ["new Error('4 DEADLINE_EXCEEDED: after 3s')", 3],
     ["new TypeError('requestTimeoutMs is not a function')", 1],
     ["new ReferenceError('timeout is not defined')", 1],
   ])('ends after a driver throws %s with exit code %i', async (error, expected) => {
@@ -86,11 +93,34 @@ describe('a check that gets no answer', { timeout: 60_000 }, () => {
     expect(code).toBe(expected);
   });
 
+  it.each([
+    ["new Error('the database system is shutting down')", 3],
+    ["new TypeError('connect is not a function')", 1],
+  ])('ends on a shared store whose first open() throws %s with exit code %i', async (error, expected) => {
+    expect((await run(failsToOpen(error), '--only', 'KV-001')).code).toBe(expected);
+  });
+
+  it('starts no further check while the service stays down', async () => {
+    const server = createServer().listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const service = `127.0.0.1:${server.address().port}`;
+    server.close();
+    const source = failsToOpen("new Error('attempt ' + ++opens)");
+    const { code, stdout } = await run(
+      source,
+      '--service',
+      service,
+      '--config',
+      'service.json',
+      '--only',
+      'KV-001,KV-002',
+    );
+    expect(stdout.match(/is down|attempt \d/g)).toEqual(['is down', 'attempt 1', 'is down']);
+    expect(code).toBe(3);
+  });
+
   it('could not tell if a child process of a check finds the service down, without --service', async () => {
-    const config = JSON.stringify({ code: 'ECONNREFUSED' });
-    const source = `import engine from ${JSON.stringify(fileURLToPath(new URL('../stores/key-value.ts', import.meta.url)))};
-      const open = () => Promise.reject(Object.assign(new Error('connect ECONNREFUSED'), ${config}));
-      export default { ...engine, store: { ...engine.store, open } };`;
+    const source = failsToOpen("new Error('connect ECONNREFUSED')");
     const { code, stdout } = await run(source, '--only', 'KV-013,KV-020');
     expect(stdout.match(/^(COULD NOT TELL|FAILED) store \S+|^ {2}seen .*/gm)).toEqual([
       'COULD NOT TELL store KV-013',

@@ -42,6 +42,10 @@ export default storeEngine('object-store', ({ path, bug }) => {
       const keys = readdirSync(path)
         .map((name) => name.replaceAll('~', '/'))
         .filter((key) => matches(key, prefix));
+      while (bug === 'repeats its first page' && keys.length > 1000) {
+        await setImmediate();
+        for (const key of keys.slice(0, 1000)) yield { key, size: 1, modifiedAt: Date.now() };
+      }
       for (const key of bug === 'reads one page' ? keys.slice(0, 1000) : keys)
         yield { key, size: statSync(fileOf(key)).size, modifiedAt: Date.now() / (bug === 'counts seconds' ? 1000 : 1) };
     },

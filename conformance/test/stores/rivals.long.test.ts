@@ -22,6 +22,12 @@ test.for([
   ['KV-023', 'repeats the batch', /batch\(\) returned false but changed a key .* reply 2 of 2/],
   ['KV-023', 'reuses a connection after giving up', /range\(\) returned the reply to another call.* arrived late/],
   ['KV-023', 'reads on a second connection', /batch\(\) overwrote .* 2 of 3, and then the other connections broke/],
+  [
+    'KV-023',
+    'stays in its transaction after a timeout',
+    /get\(\) returned data that another node cannot read.* 1 of 2/,
+  ],
+  ['KV-014', 'leaks its connection', /did not work again .*, although a new connection works/],
   ['KV-023', 'resends a claim', /batch\(\) overwrote .* and then the connection broke/],
   ['KV-023', 'answers a failed get from a cache', /get\(\) returned data that was replaced before the call/],
   ['KV-023', 'answers a failed range from a cache', /range\(\) returned data that was replaced before the call/],
@@ -29,8 +35,8 @@ test.for([
   ['OBJECT-023', 'resends if broken', /^passed/],
   ['OBJECT-023', 'reuses a connection after giving up', /get\(\) returned the reply to another call.* arrived late/],
   ['OBJECT-023', 'reads in two halves', /get\(\) returned partial or wrong data when another node wrote/],
-])('%s judges a client that %s', { timeout: 60_000 }, async ([id, bug, result]) => {
-  expect(await resultOf(id === 'KV-023' ? keyValue : objects, id, bug, await sessionService())).toMatch(result);
+])('%s judges a client that %s', { timeout: 90_000 }, async ([id, bug, result]) => {
+  expect(await resultOf(id.startsWith('KV') ? keyValue : objects, id, bug, await sessionService())).toMatch(result);
 });
 
 test.for(['KV-014', 'KV-023'])(

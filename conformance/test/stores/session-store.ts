@@ -47,8 +47,10 @@ function onLines(socket: Socket, take: (message) => void): void {
 function openSession({ address, bug }) {
   let socket: Socket | undefined;
   let onReply: ((reply) => void) | undefined;
+  let isExhausted = false;
   let queue: Promise<unknown> = Promise.resolve();
   function attempt(request, signal?: AbortSignal) {
+    if (isExhausted) return Promise.reject(new Error('timeout exceeded when trying to connect'));
     if (socket?.destroyed !== false) {
       socket = connect({ host: '127.0.0.1', port: Number(address.split(':')[1]), noDelay: true });
       onLines(socket, ([reply]) => onReply?.(reply));
@@ -71,6 +73,7 @@ function openSession({ address, bug }) {
   }
   const send = (request, signal?: AbortSignal) =>
     attempt(request, signal).catch((error) => {
+      isExhausted = bug === 'leaks its connection';
       if (bug === `resends if ${error.message}`) return attempt(request);
       throw error;
     });
@@ -90,8 +93,9 @@ function openKeyValue(config) {
     return await send(['commit', changes.map(({ key, value }) => [hex(key), hex(value)])]);
   };
   const cache = new Map<string, unknown>();
+  const uncommitted = new Map<string, string | null>();
   const read = (...request) =>
-    inTurn(() => send(request)).then(
+    inTurn(() => (uncommitted.has(request[1]) ? uncommitted.get(request[1]) : send(request))).then(
       (reply) => cache.set(`${request}`, reply).get(`${request}`),
       (error) => {
         if (config.bug !== `answers a failed ${request[0]} from a cache` || !cache.has(`${request}`)) throw error;
@@ -99,6 +103,8 @@ function openKeyValue(config) {
       },
     );
   const afterFailure = (error, changes, condition) => {
+    if (config.bug === 'stays in its transaction after a timeout' && error.message === 'late')
+      for (const { key, value } of changes) uncommitted.set(hex(key), hex(value));
     if (config.bug === 'repeats the batch') return batch(changes, condition);
     if (config.bug === 'resends a claim' && condition && !condition.value) return batch(changes, undefined);
     throw error;

@@ -66,6 +66,7 @@ describe('the checks of a store', { timeout: 180_000 }, () => {
     ['OBJECT-004', 'lists one level', 'list() of "" left out "a/1"'],
     ['OBJECT-004', 'uses LIKE', 'list() of "a_" wrongly returned'],
     ['OBJECT-005', 'reads one page', 'list() of more than one page left out'],
+    ['OBJECT-005', 'repeats its first page', 'again and again'],
     ['OBJECT-006', 'shares a temporary file', 'put() of "versioned" threw: ENOENT'],
     ['OBJECT-011', 'writes in place', 'put() is not atomic'],
   ])('%s catches a store that %s', async (id, bug, message) => {
