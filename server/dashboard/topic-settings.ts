@@ -147,7 +147,8 @@ function Fields({ all, edits, setEdits }: FieldsProps): View {
     const { path, label, schema, text, own, origin } = setting;
     // a description explains special values as `; never: keep all`
     const help = `${schema.description}`.replace(/(^|; )([\w%,]+): /g, '$1`$2`: ');
-    const changed = (value: string): void => setEdits((now) => ({ ...now, [path]: value }));
+    const changed = (value: string): void =>
+      setEdits(({ [path]: _before, ...others }) => (value === own ? others : { ...others, [path]: value }));
     const common = { label, name: path, help: `\`${path}\` ${help}`, value: edits[path] ?? own, changed };
     if (path === 'archive.tiers') return h(TierEditor, { ...common, engines, inherited: own ? '' : text || '[]' });
     const options = choices[path] ?? (Array.isArray(schema.enum) ? schema.enum.filter(Boolean) : undefined);
@@ -190,12 +191,20 @@ function settingsIn(parent: JsonSchema, values: object, origins: Values, prefix 
 
 function overridesOf(settings: readonly Setting[], values: Values): object {
   const overrides: Record<string, unknown> = {};
-  for (const { path, schema } of settings) {
+  for (const { path, label, schema } of settings) {
     const [group = '', name] = path.split('.');
     const value = parseField(values[path]?.trim() ?? '', schema);
+    for (const duration of Array.isArray(value) ? value.map(({ after }) => after) : schema.unit === 'ms' ? [value] : [])
+      requireUnit(label, `${duration}`.trim());
     overrides[group] = name === undefined ? value : Object.assign({ [name]: value }, overrides[group]);
   }
   return overrides;
+}
+
+/** The node takes a bare number for milliseconds, where most people mean days. */
+function requireUnit(label: string, text: string): void {
+  if (Number(text) > 0)
+    throw new Error(`${label}: ${text} has no unit. Write ${text}d for days, or ${text}ms for milliseconds`);
 }
 
 /** Converts a field's text without validating it: the node parses units and reports invalid values. */

@@ -131,3 +131,29 @@ test("the open form shows another client's change, and keeps it and the user's o
   await press('Use the rule or default');
   expect(await save()).toEqual({ archive: { tiers: null } });
 });
+
+test('a field that was edited and put back follows the node again', async () => {
+  await node.api('topics', { name: 'put-back' });
+  await open('topics/put-back/settings');
+  for (const text of ['7x', '']) await field('Keep records for').fill(text);
+  await node.api('topics/put-back', { settings: { retention: { ms: '365d' } } }, 'PATCH');
+  await expect.poll(() => field('Keep records for').inputValue(), POLL_OPTIONS).toBe('365d');
+  await field('Segment size').fill('2MiB');
+  expect(await save()).toEqual({ segment: { bytes: '2MiB' } });
+});
+
+test('a duration without a unit is refused, in a field and in a tier', async () => {
+  await open('new-topic');
+  await field('Name').fill('ruled-3');
+  await field('Keep records for').fill('30');
+  await press('Create');
+  await expectText(/Keep records for: 30 has no unit\. Write 30d for days/, page.getByRole('alert'));
+  await field('Keep records for').fill('300d');
+  await press('Create');
+  await page.waitForURL(/topics\/ruled-3/);
+  await open('topics/ruled-3/settings');
+  await tier(2, 'After').fill('40');
+  await press('Save');
+  await expectText(/40 has no unit/, page.getByRole('alert'));
+  expect((await node.api('topics/ruled-3')).settings.archive.tiers).toEqual([COLD]);
+});
