@@ -91,12 +91,10 @@ export const readChecks: readonly Check[] = [
     promise: 'serve many readers at different offsets independently',
     why: 'A cursor shared by accident between two readers made one of them skip.',
     async run({ log }) {
-      const bodies: Buffer[] = [];
-      for (let i = 0; i < 100; i++) {
-        const bytes = batch({ tag: `m${i}`, valueBytes: 20 + i * 13 });
-        bodies.push(bodyOf(bytes));
-        await log.append([bytes]);
-      }
+      const batches = Array.from({ length: 100 }, (_, i) => batch({ tag: `m${i}`, valueBytes: 20 + i * 13 }));
+      const bodies = batches.map(bodyOf);
+      // an object store flushes only four times a second
+      for (let i = 0; i < batches.length; i += 4) await log.append(batches.slice(i, i + 4));
       const readers = Array.from({ length: 20 }, async (_, i) =>
         assertHolds(await readAll(log, 1 + i * 700), 0, bodies),
       );
