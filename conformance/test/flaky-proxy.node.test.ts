@@ -1,6 +1,8 @@
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { Agent, createServer, request } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
+import { promisify } from 'node:util';
 import { type FlakyProxy, flakyProxy, LinkFaults } from '@robustmq/conformance';
 import { type Clock, systemClock } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
@@ -178,3 +180,25 @@ test('several proxies can share a request count and a fault', async () => {
   await expect(other.put('3')).rejects.toThrow();
   expect([hits(), one.proxy.requests, other.proxy.requests]).toEqual([1, 3, 3]);
 });
+
+test('the process can exit after a request crossed with the end of its connection', async () => {
+  const program = `
+    import { once } from 'node:events';
+    import { connect, createServer } from 'node:net';
+    import { flakyProxy } from '${new URL('../src/faults-net/flaky-proxy.ts', import.meta.url)}';
+    const service = createServer().listen(0, '127.0.0.1');
+    await once(service, 'listening');
+    const proxy = await flakyProxy({ port: service.address().port });
+    for (let round = 0; round < 10; round++) {
+      const client = connect(proxy.port, proxy.host).on('error', () => {}).resume();
+      const [accepted] = await once(service, 'connection');
+      accepted.destroy();
+      client.write('a request');
+      await new Promise((resolve) => client.on('close', resolve));
+    }
+    await proxy.close();
+    service.close(() => console.log('closed'));`;
+  const options = { timeout: 20_000, killSignal: 'SIGKILL' } as const;
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program], options);
+  expect(stdout).toBe('closed\n');
+}, 30_000);

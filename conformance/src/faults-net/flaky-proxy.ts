@@ -194,14 +194,14 @@ class ProxiedConnection {
   /** Drops the client. A held request is still delivered. */
   end(): void {
     // reset the connection as if the peer had died, so the reply is lost
-    this.#client.resetAndDestroy();
+    reset(this.#client);
     if (this.#release === undefined || this.#fault?.how === 'delay') this.destroy();
     else if (this.#held === undefined) this.#waitForAnswer();
   }
 
   destroy(): void {
     this.#timer?.cancel();
-    this.#client.resetAndDestroy();
+    reset(this.#client);
     this.#service.destroy();
     this.#markReleased(false);
     this.#options.ended();
@@ -310,4 +310,10 @@ class ProxiedConnection {
 function postpone(socket: Socket, bytes: Buffer, until: Promise<void>): void {
   socket.pause().unshift(bytes);
   void until.then(() => socket.resume());
+}
+
+/** Node never closes a socket that is reset while it shuts down, and the process then hangs at its exit. */
+function reset(socket: Socket): void {
+  if (socket.writableEnded && socket.writableLength === 0) socket.destroy();
+  else socket.resetAndDestroy();
 }
