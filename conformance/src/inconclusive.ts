@@ -36,8 +36,30 @@ function chainOf(error: unknown): Error[] {
   return chain;
 }
 
+/** Watches the service of one run. */
+export class ServiceWatch {
+  readonly #address: ServiceAddress;
+  #wasDown = false;
+
+  constructor(address: ServiceAddress) {
+    this.#address = address;
+  }
+
+  /** @returns the outage, if the service is down now */
+  async outage(cause?: unknown): Promise<Inconclusive | undefined> {
+    const { host, port } = this.#address;
+    this.#wasDown = await isDown(this.#address);
+    return this.#wasDown ? new Inconclusive(`the service at ${host}:${port} is down`, { cause }) : undefined;
+  }
+
+  /** Like `outage`, but connects only if the service was down the last time. */
+  async lastingOutage(): Promise<Inconclusive | undefined> {
+    return this.#wasDown ? await this.outage() : undefined;
+  }
+}
+
 /** A container's forwarded port accepts connections while its service is down, and closes them at once. */
-export async function isDown(service: ServiceAddress): Promise<boolean> {
+async function isDown(service: ServiceAddress): Promise<boolean> {
   const socket = connect(service).resume();
   const closed = once(socket, 'close').catch(() => {});
   const connected = once(socket, 'connect').catch(() => {});

@@ -5,18 +5,16 @@ import {
   type EngineHarness,
   type Facts,
   FailedWithSeed,
-  Inconclusive,
   type Log,
   NotClaimed,
   NotTested,
   type ShardHarness,
 } from './check.ts';
 import { deadlines, withDeadline } from './deadline.ts';
-import { gotNoAnswer, isDown } from './inconclusive.ts';
+import { gotNoAnswer, type ServiceWatch } from './inconclusive.ts';
 import { IngestedLog } from './ingested-log.ts';
 import { commandFor, rerunCommand } from './run-again.ts';
 import { SegmentLog } from './segment-log.ts';
-import type { ServiceAddress } from './service-world.ts';
 import { shardLog } from './shard-log.ts';
 
 const DEFAULT_TIMEOUT_MS = 20_000;
@@ -46,13 +44,11 @@ export interface RunOptions {
    */
   readonly command?: string;
   /** @internal If this service is down after a check has failed, the failure is not the engine's. */
-  readonly serviceAddress?: ServiceAddress | undefined;
+  readonly serviceWatch?: ServiceWatch | undefined;
   onFacts?(facts: Facts): void;
   /** Called if the check applies but could not be tested, with the reason and what would test it. */
   onNotTested?(reason: string): void;
 }
-
-const foundDown = new WeakSet<ServiceAddress>();
 
 /** True when the check belongs on this stage. */
 export function belongsOn(check: Check, kind: Stage['kind']): boolean {
@@ -84,9 +80,8 @@ export async function runCheck(
   const claimed = (canCrash: boolean): boolean => isClaimed(check, definition, stage.kind, { canCrash });
   if (!claimed(true)) return false;
   // a driver that waits for its service would use up the time limit of every check
-  const { serviceAddress: service } = options;
-  if (service !== undefined && foundDown.has(service) && (await isDown(service)))
-    throw await checkFailure(check, options, new Inconclusive('the check did not start'));
+  const outage = await options.serviceWatch?.lastingOutage();
+  if (outage !== undefined) throw await checkFailure(check, { ...options, serviceWatch: undefined }, outage);
   const timeoutMs = timeoutOf(check, options);
   deadlines.scale = Math.max(1, (options.timeoutMs ?? 0) / DEFAULT_TIMEOUT_MS);
   // the harness's timers do not keep the process alive, so it could otherwise exit in the middle of a check
@@ -181,13 +176,9 @@ function withTimeout<T>(ms: number, work: Promise<T>, what = 'it'): Promise<T> {
 /** Builds the failure message: the promise, its reason, what happened instead, and how to rerun only this check. */
 async function checkFailure(check: Check, options: RunOptions, thrown: unknown): Promise<Error> {
   const { id, level, promise, why } = check;
-  const { command = commandFor({}), serviceAddress: service } = options;
+  const { command = commandFor({}), serviceWatch } = options;
   const seed = thrown instanceof FailedWithSeed ? thrown.seed : (options.seed ?? 1);
-  let error = thrown;
-  if (service !== undefined && (await isDown(service))) {
-    foundDown.add(service);
-    error = new Inconclusive(`the service at ${service.host}:${service.port} is down`, { cause: thrown });
-  }
+  const error = (await serviceWatch?.outage(thrown)) ?? thrown;
   const isInconclusive = gotNoAnswer(error);
   const seen = error instanceof Error ? error.message : String(error);
   const lines = [

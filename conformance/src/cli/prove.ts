@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { ENGINE_API_VERSION, systemClock } from '@robustmq/core';
 import { type Facts, isInconclusive } from '../check.ts';
+import { ServiceWatch } from '../inconclusive.ts';
 import { checksOf, currentIds, storeChecksOf } from '../promises.ts';
 import type { Stage } from '../run-check.ts';
 import { runScorecard, type Scorecard } from '../scorecard.ts';
@@ -79,11 +80,12 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
     record?.finished(stage, id, result);
     onStep({ kind: 'result', stage, id, result, isInconclusive, done: ++done, of: tasks.length });
   };
+  const serviceWatch = subject.service && new ServiceWatch(subject.service.address);
   const runStage = (kind: Stage['kind'], only: readonly string[]): Promise<Scorecard> =>
     runScorecard(definition, stageOf(kind, subject), {
       seed,
       timeoutMs,
-      serviceAddress: subject.service?.address,
+      serviceWatch,
       only,
       onStart: (id) => record?.started(`${kind} ${id}`),
       onResult: (id, result, error) => onResult(kind, id, result, isInconclusive(error)),
