@@ -433,7 +433,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   examples: {
     what: 'topics work on the engines and the broker in examples/',
-    needs: ['commands kcat', 'postgres'],
+    needs: ['commands kcat', 'postgres', 'valkey'],
     inputs: [...PRODUCT, 'docs', 'test/release/examples'],
     run: 'tsc -b && vitest run --project examples',
   },

@@ -7,6 +7,7 @@ import { connectAsync, type MqttClient } from 'mqtt';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ServerProcess } from '../../support/server-process.ts';
 import { startPostgres } from '../../support/servers/postgres.ts';
+import { startValkey } from '../../support/servers/valkey.ts';
 import { eventually } from '../../support/wait.ts';
 import { exampleEngines, installAll } from './installed.ts';
 
@@ -40,6 +41,10 @@ async function expectSurvivesKill(data: string, server: { bin?: string; cwd?: st
   if (use.endsWith('postgres')) {
     const { login } = stack.adopt(await startPostgres(), (postgres) => postgres.stop());
     sets.push(...Object.entries({ ...login, table: 'mine' }).map(([name, value]) => `engines.mine.${name}=${value}`));
+  }
+  if (use.endsWith('valkey')) {
+    const { host, port } = stack.adopt(await startValkey(), (valkey) => valkey.stop());
+    sets.push(`engines.mine.host=${host}`, `engines.mine.port=${port}`, 'engines.mine.prefix=mine');
   }
   const start = async (ports?: ServerProcess['ports']): Promise<ServerProcess> => {
     const process = new ServerProcess({ data, sets, ...server, ...(ports && { ports }) });
