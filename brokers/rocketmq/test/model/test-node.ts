@@ -51,7 +51,8 @@ export async function modelOn({ config, ...node }, processState = { crashed: fal
     closed ??= processState.crashed || Promise.all([model.close(), later.close()]);
     return closed;
   };
-  closers.push(close);
+  // a close that the crash interrupted may wait for a timer, and so never ends
+  closers.push(() => processState.crashed || close());
   const caller = await model.login({}, PEER).catch(() => undefined);
   return { model, caller, later, close, storage: ctx.storage, ...clientOf(model, caller) };
 }
