@@ -9,7 +9,7 @@ import {
   Queues,
   type Settlement,
 } from '@robustmq/broker-common';
-import { retentionWarningsOf, unknownQueue } from '@robustmq/broker-common/internal';
+import { retentionWarningsOf, retryUntil, unknownQueue } from '@robustmq/broker-common/internal';
 import { type JsonSchema, Pace, type Shard, systemRandom } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
@@ -44,6 +44,8 @@ const object = (properties: Record<string, JsonSchema>, ...required: string[]): 
 });
 const visibilityMs = { type: 'integer', minimum: 100, maximum: MAX_VISIBILITY_MS };
 
+/** The coordinator may be moving or loading, as it does for a cluster's first queue. */
+const ALTER_RETRY_MS = 5000;
 const ALTER_QUEUE: JsonSchema = object({
   visibilityMs: { ...visibilityMs, type: ['integer', 'null'] },
   maxDeliveries: { type: ['integer', 'null'], minimum: 1, maximum: MAX_DELIVERIES },
@@ -151,7 +153,9 @@ function queueRoutes(app: FastifyInstance, context: AdminContext): void {
       const changes = request.body;
       // a hold overrides the retention of any topic that the queue reads, now or later
       if (changes.hold !== undefined) allow(request, 'alter');
-      return { settings: await context.services.get(Queues).alter(request.params.name, changes) };
+      const { clock, services } = context;
+      const alter = (): Promise<object> => services.get(Queues).alter(request.params.name, changes);
+      return { settings: await retryUntil(clock, clock.monotonic() + ALTER_RETRY_MS, alter) };
     },
   );
 

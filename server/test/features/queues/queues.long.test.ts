@@ -1,7 +1,9 @@
 import { once } from 'node:events';
+import { Queues } from '@robustmq/broker-common';
+import { RobustError } from '@robustmq/core';
 import { CompressionTypes, Kafka, logLevel, Partitioners } from 'kafkajs';
 import mqtt from 'mqtt';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { command, portOf, urlOf, withNode } from '../../support/node-fixture.ts';
 
 const POLL_OPTIONS = { timeout: 30_000 };
@@ -31,6 +33,20 @@ function withJobs(run) {
 }
 
 const values = (messages) => messages.map(({ value, deliveries }) => `${value} ${deliveries}`);
+
+test("a change of settings waits while the queue's coordinator moves", () =>
+  withJobs(async ({ node }) => {
+    const moving = new RobustError('NOT_COORDINATOR', 'the state is still loading', { retryable: true });
+    const alter = vi.spyOn(Queues.prototype, 'alter').mockRejectedValueOnce(moving).mockRejectedValueOnce(moving);
+    onTestFinished(() => alter.mockRestore());
+    const headers = { 'content-type': 'application/json' };
+    const answer = await fetch(`${urlOf(node)}/api/v1/queues/work`, {
+      method: 'PATCH',
+      headers,
+      body: '{"order":"key"}',
+    });
+    expect(await answer.json()).toMatchObject({ settings: { order: 'key' } });
+  }));
 
 test('a queue keeps per-key order, redelivers, and skips expired messages', () =>
   withJobs(async ({ cli, publish, receive, settle }) => {
