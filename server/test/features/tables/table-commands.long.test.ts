@@ -61,7 +61,7 @@ test("a deleted topic's table is kept, and a new topic with the same name cannot
     expect(await run('topic delete orders')).toContain(`kept as ${kept}.\n`);
     await run('topic create orders');
     expect((await attempt('table drop orders')).error).toContain(`Did you mean ${kept}?`);
-    expect(await run('topic delete orders --drop-table')).toBe('Topic orders deleted.\n');
+    expect(await run('topic delete orders --drop-table')).toBe('Topic orders deleted.\nNo stored record goes now.\n');
 
     const second = await createTable('orders');
     expect(await run('topic delete orders --drop-table')).toMatch(/Its table orders@\w+ is dropped/);
