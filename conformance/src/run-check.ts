@@ -35,7 +35,7 @@ export interface RunOptions {
    * A check that takes longer ends with "could not tell", unless it declares a longer timeout. Above the default of
    * 20 s, the limits of single calls grow in proportion.
    */
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: number;
   /** Multiplier for how long randomized checks run. Defaults to `ROBUST_CONFORMANCE_EFFORT`, or 1. */
   readonly effort?: number;
   /**

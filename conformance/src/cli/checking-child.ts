@@ -33,7 +33,8 @@ async function begin(run: Begin): Promise<void> {
 async function check({ kind, id }: Task): Promise<void> {
   const { definition, config, url, seed, timeoutMs } = runContext;
   const stage = stageOf(kind, { definition, config, url });
-  const { passed, failed, facts, notTested } = await runScorecard(definition, stage, { seed, timeoutMs, only: [id] });
+  const options = { seed, ...(timeoutMs !== undefined && { timeoutMs }), only: [id] };
+  const { passed, failed, facts, notTested } = await runScorecard(definition, stage, options);
   const [failure] = failed;
   const result = failure === undefined ? (passed.length > 0 ? 'passed' : 'not claimed') : 'failed';
   const reproducingSeed = failure?.error instanceof FailedWithSeed ? failure.error.seed : seed;

@@ -84,7 +84,7 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
   const runStage = (kind: Stage['kind'], only: readonly string[]): Promise<Scorecard> =>
     runScorecard(definition, stageOf(kind, subject), {
       seed,
-      timeoutMs,
+      ...(timeoutMs !== undefined && { timeoutMs }),
       serviceWatch,
       only,
       onStart: (id) => record?.started(`${kind} ${id}`),
