@@ -17,7 +17,19 @@ export function url(path: readonly string[], query: Query = {}): string {
   return `api/v1/${path.map(encodeURIComponent).join('/')}?${new URLSearchParams(given)}`;
 }
 
-/** @throws an error whose name is the error code from the node */
+/** An error from the node. Its name is the error code, and its message ends with the hint. */
+export class NodeError extends Error {
+  /** The message without the hint. */
+  readonly reason: string;
+
+  constructor({ code, message, hint }: ErrorBody) {
+    super([message, hint].filter(Boolean).join('. '));
+    this.name = code;
+    this.reason = message;
+  }
+}
+
+/** @throws {NodeError} if the node refuses */
 export async function request(address: string, init: RequestInit = {}): Promise<Response> {
   // the browser would resolve such a segment, and send the request to another route
   if (/^[^?]*\/\.\.?(\/|\?|$)/.test(address)) throw new Error('A browser cannot put the names "." and ".." in a URL');
@@ -33,11 +45,8 @@ export async function request(address: string, init: RequestInit = {}): Promise<
   const errorBody: ErrorBody & { readonly reason?: string } = await answer
     .json()
     .catch(() => ({ code: `${answer.status}`, message: answer.statusText }));
-  if (errorBody.reason !== undefined)
-    throw Object.assign(new Error(errorBody.reason), { name: MANAGEMENT_ERRORS[answer.status] ?? 'Error' });
-  throw Object.assign(new Error([errorBody.message, errorBody.hint].filter(Boolean).join('. ')), {
-    name: errorBody.code,
-  });
+  if (errorBody.reason === undefined) throw new NodeError(errorBody);
+  throw new NodeError({ code: MANAGEMENT_ERRORS[answer.status] ?? 'Error', message: errorBody.reason });
 }
 
 export async function call<T>(method: string, address: string, body?: object): Promise<T> {

@@ -4,12 +4,12 @@
  */
 import type { JsonSchema } from '@robustmq/core';
 import { h } from 'preact';
-import { useContext, useRef, useState } from 'preact/hooks';
+import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { EnginesJson } from '../src/features/cost/usage-routes.ts';
 import type { TopicTablesJson } from '../src/features/tables/table-lookup.ts';
 import type { TopicJson, TopicSettingsJson } from '../src/features/topics/topic-routes.ts';
 import type { EffectsJson } from '../src/features/undo/effects.ts';
-import { call, url, useJson } from './api.ts';
+import { call, NodeError, url, useJson } from './api.ts';
 import { Field, Form, type Values } from './form.ts';
 import { exact } from './format.ts';
 import { CODE_SPAN, card, hrefOf, note, row, table, type View, whenLoaded } from './layout.ts';
@@ -90,11 +90,11 @@ export function TopicSettings({ topic, altered }: AlterProps): View {
       );
     const submit = async (): Promise<string> => {
       // send only the edited fields: someone else may have changed the others in the meantime
-      const edited = all.filter(({ path, own }) => (edits[path] ?? own) !== own);
+      const edited = all.filter(({ path }) => path in edits);
       const warnings = edited.length === 0 ? undefined : await alter({ topic, altered }, overridesOf(edited, edits));
       if (warnings === undefined) return 'Nothing was changed.';
       shown.current.saved = { ...shown.current.saved, ...edits };
-      setEdits((now) => Object.fromEntries(Object.entries(now).filter(([path, text]) => text !== edits[path])));
+      setEdits((now) => ({ ...now })); // shows the saved values, which ends their edits
       return `Saved.${warnings}`;
     };
     return h(Form, { action: 'Save', submit }, h(Fields, { all, edits, setEdits }));
@@ -112,9 +112,9 @@ export async function alter({ topic, altered }: AlterProps, settings: object): P
   try {
     answer = await call('PATCH', address, { settings });
   } catch (error) {
-    if (!(error instanceof Error) || error.name !== 'WEAKER_DURABILITY') throw error;
+    if (!(error instanceof NodeError) || error.name !== 'WEAKER_DURABILITY') throw error;
     // the hint names the command's flag
-    if (!ask(`${error.message.replace(/\. Pass --.*/, '.')}\n\nAllow weaker durability?`)) return undefined;
+    if (!ask(`${error.reason}.\n\nAllow weaker durability?`)) return undefined;
     answer = await call('PATCH', address, { settings, allowWeakerDurability: true });
   }
   altered();
@@ -137,6 +137,12 @@ function ask(question: string): boolean {
 }
 
 function Fields({ all, edits, setEdits }: FieldsProps): View {
+  // an edit ends once it equals the node's value, whichever of the two has changed
+  useLayoutEffect(() => {
+    const ended = all.filter(({ path, own }) => edits[path] === own).map(({ path }) => path);
+    if (ended.length > 0)
+      setEdits((now) => Object.fromEntries(Object.entries(now).filter(([path]) => !ended.includes(path))));
+  });
   const engines = useContext(LiveContext).status?.engines.map(({ instance }) => instance) ?? [];
   const choices: Record<string, string[]> = {
     engine: engines,
@@ -147,8 +153,7 @@ function Fields({ all, edits, setEdits }: FieldsProps): View {
     const { path, label, schema, text, own, origin } = setting;
     // a description explains special values as `; never: keep all`
     const help = `${schema.description}`.replace(/(^|; )([\w%,]+): /g, '$1`$2`: ');
-    const changed = (value: string): void =>
-      setEdits(({ [path]: _before, ...others }) => (value === own ? others : { ...others, [path]: value }));
+    const changed = (value: string): void => setEdits((now) => ({ ...now, [path]: value }));
     const common = { label, name: path, help: `\`${path}\` ${help}`, value: edits[path] ?? own, changed };
     if (path === 'archive.tiers') return h(TierEditor, { ...common, engines, inherited: own ? '' : text || '[]' });
     const options = choices[path] ?? (Array.isArray(schema.enum) ? schema.enum.filter(Boolean) : undefined);

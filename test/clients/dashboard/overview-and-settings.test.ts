@@ -142,6 +142,31 @@ test('a field that was edited and put back follows the node again', async () => 
   expect(await save()).toEqual({ segment: { bytes: '2MiB' } });
 });
 
+test('an edit that another client has made too does not undo a later change', async () => {
+  await node.api('topics', { name: 'agreed' });
+  await open('topics/agreed/settings');
+  await field('Keep records for').fill('300d');
+  await node.api('topics/agreed', { settings: { retention: { ms: '300d' }, segment: { bytes: '3MiB' } } }, 'PATCH');
+  await expect.poll(() => field('Segment size').inputValue(), POLL_OPTIONS).toBe('3MiB');
+  await node.api('topics/agreed', { settings: { retention: { ms: '400d' }, segment: { bytes: '4MiB' } } }, 'PATCH');
+  await expect.poll(() => field('Segment size').inputValue(), POLL_OPTIONS).toBe('4MiB');
+  await field('Segment size').fill('2MiB');
+  expect(await save()).toEqual({ segment: { bytes: '2MiB' } });
+});
+
+test("the question about weaker durability gives the reason, without the command's flag", async () => {
+  await node.api('topics', { name: 'weakened', settings: { engine: 'warm' } });
+  await open('topics/weakened/settings');
+  const questions: string[] = [];
+  page.on('dialog', (dialog) => questions.push(dialog.message()) && dialog.accept());
+  await field('Engine').selectOption('memory');
+  await press('Save');
+  await expectText(/Saved/);
+  page.removeAllListeners('dialog');
+  expect(questions.at(-1)).toMatch(/memory.*\.\n\nAllow weaker durability\?$/);
+  expect(questions.join()).not.toContain('--allow');
+});
+
 test('a duration without a unit is refused, in a field and in a tier', async () => {
   await open('new-topic');
   await field('Name').fill('ruled-3');
