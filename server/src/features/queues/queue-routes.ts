@@ -35,6 +35,7 @@ const RECEIVE_BYTES = 4 * 1024 * 1024;
  * deliveries.
  */
 const SETTLE_CONCURRENCY = 32;
+const COORDINATOR_WAIT_MS = 5000;
 
 const object = (properties: Record<string, JsonSchema>, ...required: string[]): JsonSchema => ({
   type: 'object',
@@ -44,8 +45,6 @@ const object = (properties: Record<string, JsonSchema>, ...required: string[]): 
 });
 const visibilityMs = { type: 'integer', minimum: 100, maximum: MAX_VISIBILITY_MS };
 
-/** The coordinator may be moving or loading, as it does for a cluster's first queue. */
-const ALTER_RETRY_MS = 5000;
 const ALTER_QUEUE: JsonSchema = object({
   visibilityMs: { ...visibilityMs, type: ['integer', 'null'] },
   maxDeliveries: { type: ['integer', 'null'], minimum: 1, maximum: MAX_DELIVERIES },
@@ -111,11 +110,17 @@ export const feature: NodeFeature = (app, context, parts) => {
 
 /** Queue routes for operators and for HTTP-only clients. Access rules treat a queue as a group. */
 function queueRoutes(app: FastifyInstance, context: AdminContext): void {
+  /** Repeats an idempotent call while the coordinator moves or loads, as it does for a cluster's first queue. */
+  const retried = <T>(call: (queues: Queues) => Promise<T>): Promise<T> =>
+    retryUntil(context.clock, context.clock.monotonic() + COORDINATOR_WAIT_MS, () =>
+      call(context.services.get(Queues)),
+    );
+
   app.get(
     QUEUES,
     documented({ summary: 'All queues (Kafka share groups)', responses: { 200: 'the queues' } }),
     async (request) => {
-      const all = await context.services.get(Queues).list('all');
+      const all = await retried((queues) => queues.list('all'));
       const shown = all.filter(({ name }) => mayDo(request, 'describe', { type: 'group', name }));
       return { queues: shown.sort((a, b) => (a.name < b.name ? -1 : 1)) };
     },
@@ -127,11 +132,10 @@ function queueRoutes(app: FastifyInstance, context: AdminContext): void {
     async (request): Promise<QueueJson> => {
       const { name } = request.params;
       allow(request, 'describe', { type: 'group', name });
-      const queues = context.services.get(Queues);
-      const details = await queues.describe(name);
+      const details = await retried((queues) => queues.describe(name));
       if (details === undefined) throw unknownQueue(name);
       const positions = await new Pace(context.clock).map(details.positions, async (position) => {
-        const shard = queues.shardAt(position);
+        const shard = context.services.get(Queues).shardAt(position);
         if (shard === undefined || !mayDo(request, 'describe', { type: 'topic', name: shard.topic.name })) return [];
         const { topicId: _, ...own } = position;
         const backlog = await backlogOf(position, shard);
@@ -153,9 +157,7 @@ function queueRoutes(app: FastifyInstance, context: AdminContext): void {
       const changes = request.body;
       // a hold overrides the retention of any topic that the queue reads, now or later
       if (changes.hold !== undefined) allow(request, 'alter');
-      const { clock, services } = context;
-      const alter = (): Promise<object> => services.get(Queues).alter(request.params.name, changes);
-      return { settings: await retryUntil(clock, clock.monotonic() + ALTER_RETRY_MS, alter) };
+      return { settings: await retried((queues) => queues.alter(request.params.name, changes)) };
     },
   );
 
@@ -167,6 +169,8 @@ function queueRoutes(app: FastifyInstance, context: AdminContext): void {
       responses: { 204: 'deleted', 404: 'error', 409: 'error' },
     }),
     async (request, reply) => {
+      // a repeated deletion could report the queue as unknown, so a read does the waiting
+      await retried((queues) => queues.describe(request.params.name));
       await context.services.get(Queues).delete(request.params.name);
       return reply.code(204).send();
     },
@@ -190,7 +194,7 @@ function queueRoutes(app: FastifyInstance, context: AdminContext): void {
         context.storage().shards(findTopic(context, topic)),
         async (shard) => {
           const offset = await offsetOf(target, shard);
-          await context.services.get(Queues).reset(name, shard, offset);
+          await retried((queues) => queues.reset(name, shard, offset));
           return offset;
         },
       );

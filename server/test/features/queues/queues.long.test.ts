@@ -34,18 +34,24 @@ function withJobs(run) {
 
 const values = (messages) => messages.map(({ value, deliveries }) => `${value} ${deliveries}`);
 
-test("a change of settings waits while the queue's coordinator moves", () =>
+test("an operator's requests wait while the queue's coordinator moves", () =>
   withJobs(async ({ node }) => {
     const moving = new RobustError('NOT_COORDINATOR', 'the state is still loading', { retryable: true });
-    const alter = vi.spyOn(Queues.prototype, 'alter').mockRejectedValueOnce(moving).mockRejectedValueOnce(moving);
-    onTestFinished(() => alter.mockRestore());
-    const headers = { 'content-type': 'application/json' };
-    const answer = await fetch(`${urlOf(node)}/api/v1/queues/work`, {
-      method: 'PATCH',
-      headers,
-      body: '{"order":"key"}',
-    });
-    expect(await answer.json()).toMatchObject({ settings: { order: 'key' } });
+    for (const [called, method, path, json] of [
+      ['alter', 'PATCH', '/moved', { order: 'key' }],
+      ['list', 'GET', ''],
+      ['describe', 'GET', '/moved'],
+      ['reset', 'POST', '/moved/reset', { topic: 'jobs', to: 'earliest' }],
+      ['describe', 'DELETE', '/moved'],
+    ]) {
+      const spy = vi.spyOn(Queues.prototype, called).mockRejectedValueOnce(moving).mockRejectedValueOnce(moving);
+      onTestFinished(() => spy.mockRestore());
+      const sent = json && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(json) };
+      const answer = await fetch(`${urlOf(node)}/api/v1/queues${path}`, { method, ...sent });
+      expect(answer.ok, `${method} ${path}: ${await answer.text()}`).toBe(true);
+      expect(spy).toHaveBeenCalledTimes(3);
+      spy.mockRestore();
+    }
   }));
 
 test('a queue keeps per-key order, redelivers, and skips expired messages', () =>
