@@ -65,7 +65,11 @@ export class NotClaimed extends Error {}
 export class NotTested extends NotClaimed {}
 
 /** Ends a check without a result: a time limit has passed, or the service is down. */
-export class Inconclusive extends Error {}
+export class Inconclusive extends Error {
+  static from({ message, cause }: Error): Inconclusive {
+    return new Inconclusive(message, { cause });
+  }
+}
 
 export const NO_RESTART = 'no restart command was given: pass --restart-service CMD';
 export const BYPASSES_CTX_FS =

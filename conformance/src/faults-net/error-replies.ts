@@ -90,8 +90,12 @@ interface Interruption extends CallFault {
 }
 
 const NO_FAULT: LinkFault = { how: 'delay-request', forMs: 0 };
-const OTHERS_BROKE = 'the other connections broke';
-const INTERRUPTIONS: readonly (readonly [Interruption['pauseAt'], LinkFault, string])[] = [
+const INTERRUPTIONS: readonly (readonly [
+  pauseAt: Interruption['pauseAt'],
+  fault: LinkFault,
+  then: string,
+  breaksOthers?: true,
+])[] = [
   ['beforeRequest', { how: 'refuse' }, 'the connection broke'],
   ['beforeRequest', { how: 'cut' }, 'only part of it arrived'],
   ['beforeRequest', { how: 'drop-reply' }, 'its reply was lost'],
@@ -100,21 +104,23 @@ const INTERRUPTIONS: readonly (readonly [Interruption['pauseAt'], LinkFault, str
   ['beforeReply', { how: 'drop-reply' }, 'it was lost'],
   ['beforeReply', { how: 'drop-reply', http: 'truncate' }, 'its body was truncated'],
   ['beforeReply', { how: 'delay', forMs: 0 }, 'it arrived late'],
-  ['beforeReply', NO_FAULT, OTHERS_BROKE],
+  ['beforeReply', NO_FAULT, 'the other connections broke', true],
 ];
 
 /** Each kind of fault, after a pause at each request and reply of a call. */
 export function interruptions(requests: number): Interruption[] {
   return positions(requests).flatMap((nth) =>
-    INTERRUPTIONS.filter(([, , then]) => then !== OTHERS_BROKE || nth < requests).map(([pauseAt, fault, then]) => ({
-      nth,
-      fault,
-      pauseAt,
-      isLate: fault.how === 'delay' && nth >= requests - 1,
-      breaksOthers: then === OTHERS_BROKE,
-      lastsMs: 0,
-      when: `when another node wrote before ${pauseAt === 'beforeReply' ? 'reply' : 'request'} ${nth} of ${requests}, and then ${then}`,
-    })),
+    INTERRUPTIONS.filter(([, , , breaksOthers]) => !breaksOthers || nth < requests).map(
+      ([pauseAt, fault, then, breaksOthers = false]) => ({
+        nth,
+        fault,
+        pauseAt,
+        isLate: fault.how === 'delay' && nth >= requests - 1,
+        breaksOthers,
+        lastsMs: 0,
+        when: `when another node wrote before ${pauseAt === 'beforeReply' ? 'reply' : 'request'} ${nth} of ${requests}, and then ${then}`,
+      }),
+    ),
   );
 }
 
@@ -127,6 +133,7 @@ function positions(requests: number): number[] {
 /** Runs calls under faults, and counts the HTTP replies that were replaced. */
 export class FaultedCalls {
   replies = 0;
+  hasFaulted = false;
   readonly #link: FlakyLink;
   /** Limits the time that a client which retries forever spends in long outages. */
   #budgetMs = 4 * LONG_OUTAGE_MS;
@@ -143,6 +150,7 @@ export class FaultedCalls {
 
   /** @returns `undefined` if the call failed. A client may instead retry until the fault ends, and succeed. */
   async run<T>({ nth, fault, lastsMs, when }: CallFault, call: () => Promise<T>): Promise<T | undefined> {
+    this.hasFaulted = true;
     const hits = this.#link.fail(nth, { ...fault, onHttp: () => void this.replies++ });
     const result = Promise.allSettled([call()]);
     if (fault.every === undefined) await result;

@@ -78,11 +78,7 @@ export function serviceChecks(series: Series): StoreCheck<Client>[] {
           return again;
         };
         const again = await eventually('the service did not answer after its restart', reconnect, RESTART_MS).catch(
-          (error: Error) => {
-            throw error instanceof assert.AssertionError
-              ? error
-              : new Inconclusive(error.message, { cause: error.cause });
-          },
+          (error: Error) => Promise.reject(error instanceof Stuck ? Inconclusive.from(error) : error),
         );
         await ledger.verify(again, 'after a restart of the service');
         note({ storeRestart: 'shown' });
@@ -117,7 +113,7 @@ async function findCulprit(error: unknown, connections: Connections<Client>): Pr
     throw Object.assign(new assert.AssertionError({ message: `${error.message}, although a new connection works` }), {
       cause: error.cause,
     });
-  throw new Inconclusive(error.message, { cause: error.cause });
+  throw Inconclusive.from(error);
 }
 
 async function connectOnLink(
@@ -138,14 +134,15 @@ async function tryFaults(
   operation: Operation,
   faultsOf: (requests: number) => CallFault[],
 ): Promise<number> {
-  // some connections of a pool may still be recovering from the previous operation's last fault
-  const requests = await eventually('the store did not work without a fault', async () => {
+  const count = async (): Promise<number> => {
     await operation.prepare?.();
     return await calls.countRequests(async () => {
       const wrong = await operation.call('without a fault');
       assert.ok(wrong === undefined, `${wrong} without a fault`);
     });
-  });
+  };
+  // some connections of a pool may still be recovering from the previous operation's last fault
+  const requests = await (calls.hasFaulted ? eventually('the store did not work without a fault', count) : count());
   const faults = faultsOf(requests).filter((fault) => operation.wants?.(fault, requests) ?? true);
   for (const fault of faults) {
     const { when } = fault;

@@ -73,7 +73,7 @@ export class Connections<C extends Client> {
     } catch (error) {
       // nothing has been tested yet, and the service may be starting, stopping or refusing the login
       const isUnavailable = isFirst && this.#definition.capabilities.placement === 'cluster' && !isBug(error);
-      throw isUnavailable && error instanceof Error ? new Inconclusive(error.message, { cause: error.cause }) : error;
+      throw isUnavailable && error instanceof Error ? Inconclusive.from(error) : error;
     }
   }
 

@@ -1,7 +1,7 @@
 import { openServiceWorld, runScorecard } from '@robustmq/conformance';
 import { expect, onTestFinished, test } from 'vitest';
 import httpStore, { objectService } from './http-store.ts';
-import { keyValue, objects, sessionService, slowToRecover } from './session-store.ts';
+import { failsForNoReason, keyValue, objects, sessionService, slowToRecover } from './session-store.ts';
 
 async function resultOf(engine, id: string, bug: string, { port, close }): Promise<string> {
   onTestFinished(close);
@@ -46,6 +46,10 @@ test.for(['KV-014', 'KV-023'])(
     expect(await resultOf(slowToRecover, id, 'is correct', await sessionService())).toBe('passed');
   },
 );
+
+test('KV-014 does not retry a call that fails before any fault', { timeout: 60_000 }, async () => {
+  expect(await resultOf(failsForNoReason, 'KV-014', 'is correct', await sessionService())).toMatch(/threw: busy/);
+});
 
 test('OBJECT-023 passes an HTTP client that retries and ignores its signal', { timeout: 60_000 }, async () => {
   const requestTimeoutMs = { type: 'integer', default: 100 };

@@ -139,6 +139,16 @@ export const slowToRecover = storeEngine('key-value', (config) => {
   return { ...store, ...Object.fromEntries(methods.map((method) => [method, guarded(method)])) };
 });
 
+/** Fails its second batch, before any fault has been made. */
+export const failsForNoReason = storeEngine('key-value', (config) => {
+  const store = openKeyValue(config);
+  let batches = 0;
+  return {
+    ...store,
+    batch: (...args) => (++batches === 2 ? Promise.reject(new Error('busy')) : store.batch(...args)),
+  };
+});
+
 export const objects = storeEngine('object-store', (config) => {
   const { send, inTurn, close } = openSession(config);
   const get = (key, signal) =>
