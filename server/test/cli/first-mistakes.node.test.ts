@@ -30,6 +30,13 @@ test('common setup mistakes are explained', () =>
     }
   }));
 
+test('an unused robust.yml is mentioned too, unless a file is named', () =>
+  inFolder(async (cwd) => {
+    await writeFile(join(cwd, 'robust.yml'), '{}');
+    expect((await command(['check'], { cwd })).error).toContain('robust.yml in this folder is not used');
+    expect(await command(['check', '-c', 'robust.yml'], { cwd })).toMatchObject({ code: 0, error: '' });
+  }));
+
 test('a robust.yaml that lies unused in the folder is mentioned, and `config check` checks it', () =>
   inFolder(async (cwd) => {
     const run = (line) => command(line.split(' '), { cwd });
