@@ -11,7 +11,6 @@ import { fileServer } from './remote-files.ts';
  * Tests the examples in testcontainers.md. The container is replaced by a local stand-in with the same API, and the
  * server by the suite's own file server.
  */
-const ROOT = join(import.meta.dirname, '../..');
 const GUIDE = readFileSync(join(ROOT, 'conformance/testcontainers.md'), 'utf8');
 const blocks = [...GUIDE.matchAll(/^```(\w+)(?: (\S+))?\n([\s\S]*?)^```$/gm)].map(
   ([, language = '', name = '', body = '']) => ({ language, name, body }),
@@ -38,6 +37,7 @@ export class GenericContainer {
 
 const ENGINE_SOURCE = `
 import { join } from 'node:path';
+import { ROOT } from '../../test/support/root.ts';
 import http from ${JSON.stringify(join(import.meta.dirname, 'http-engine.ts'))};
 const text = { type: 'string' };
 export default {

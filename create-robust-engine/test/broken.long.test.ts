@@ -3,8 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { judge, loadSubject, prove } from '@robustmq/conformance';
 import { expect, it } from 'vitest';
-
-const ROOT = join(import.meta.dirname, '../..');
+import { ROOT } from '../../test/support/root.ts';
 
 // Mistakes that an engine author might make in the template. The suite must report which guarantee was broken and why
 // it matters.

@@ -13,9 +13,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loadSubject, prove } from '@robustmq/conformance';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { ROOT } from '../../test/support/root.ts';
 import { main } from '../src/index.ts';
-
-const ROOT = join(import.meta.dirname, '../..');
 
 let folder = '';
 let output: string[] = [];

@@ -3,12 +3,12 @@ import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { ROOT } from '../../test/support/root.ts';
 
 /**
  * Tests docs/reference/plug-ins/writing-an-engine.md: its code files must type-check and run, and each of its commands
  * is either run here or listed in `COMMANDS_RUN_ELSEWHERE`.
  */
-const ROOT = join(import.meta.dirname, '../..');
 const GUIDE = readFileSync(join(ROOT, 'docs/reference/plug-ins/writing-an-engine.md'), 'utf8');
 
 interface Block {

@@ -5,8 +5,7 @@ import { dirname, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { UNAVAILABLE } from '../faults/chaos/namespaces.ts';
-
-const ROOT = join(import.meta.dirname, '../..');
+import { ROOT } from '../support/root.ts';
 
 test.each([
   ['runs', {}, 0, /2 passed, 0 failed\n$/],

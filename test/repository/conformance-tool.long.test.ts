@@ -1,10 +1,8 @@
 import { execFileSync } from 'node:child_process';
-import { join } from 'node:path';
 import type { Proof } from '@robustmq/conformance';
 import { describe, expect, it } from 'vitest';
 import { findUnexercisedFaults } from '../../tools/suites/shown-faults.ts';
-
-const ROOT = join(import.meta.dirname, '../..');
+import { ROOT } from '../support/root.ts';
 
 describe('npm test -- conformance', { timeout: 120_000 }, () => {
   it('says where the engines that it skips are tested', () => {

@@ -2,11 +2,11 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it } from 'vitest';
+import { ROOT } from '../../../test/support/root.ts';
 import { relevantFrames } from '../../src/cli/frames.ts';
 import { emptyFolder, modifiedEngineSource } from './engines.ts';
 import { BIN, runNode } from './process.ts';
 
-const ROOT = join(import.meta.dirname, '../../..');
 const THROWING_ENGINE = modifiedEngineSource('', '\nengine.list = async () => { throw new TypeError("oh"); };');
 
 describe("a failure's stack frames", { timeout: 60_000 }, () => {

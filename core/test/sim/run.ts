@@ -16,6 +16,7 @@ import { loadMetaWorld } from '../../../meta/test/raft/sim/load.ts';
 import { LOG_MUTANTS, META_MUTANTS } from '../../../meta/test/raft/sim/mutants.ts';
 import { World as Members } from '../../../meta/test/raft/sim/world.ts';
 import { withBrokenCopy } from '../../../test/support/broken-copy.ts';
+import { ROOT } from '../../../test/support/root.ts';
 import { seed as defaultSeed } from '../../../test/support/seeds.ts';
 import { ClockWorld } from './cluster/clock-world.ts';
 import { FULL_DISK_MUTANTS, FullDiskWorld } from './cluster/full-disk-world.ts';
@@ -34,7 +35,6 @@ import { REJOIN_MUTANTS, RejoinWorld } from './cluster/rejoin-world.ts';
 import { MUTANTS } from './mutants.ts';
 import { World as Nodes } from './world.ts';
 
-const ROOT = join(import.meta.dirname, '../../..');
 const WORLDS = [
   {
     name: 'nodes',

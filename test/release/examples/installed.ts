@@ -3,9 +3,9 @@ import { cp, mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { npmInstall } from '../../../tools/release/npm-install.ts';
+import { ROOT } from '../../support/root.ts';
 
 const run = promisify(execFile);
-const ROOT = join(import.meta.dirname, '../../..');
 
 /** The names of the engines in examples/, without `robust-engine-`. */
 export async function exampleEngines(): Promise<string[]> {

@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { ROOT } from '../../support/root.ts';
 import { expand, type Mount } from './pod-spec.ts';
 
-const ROOT = join(import.meta.dirname, '../../..');
 const DOCKERFILE = readFileSync(join(ROOT, 'docker/server.Dockerfile'), 'utf8');
 const instruction = (name: string): string => new RegExp(`^${name} (.*)$`, 'm').exec(DOCKERFILE)?.[1] ?? '';
 /** The arguments of the Dockerfile's `ln -s`, which puts robust-server on the PATH. */

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { CORE_VERSION } from '@robustmq/core/internal';
 import { expect, test } from 'vitest';
 import { filesWithVersion } from '../../../tools/release/version-files.ts';
+import { ROOT } from '../../support/root.ts';
 
-const ROOT = join(import.meta.dirname, '../../..');
 const read = (...path: string[]): string => readFileSync(join(ROOT, ...path), 'utf8');
 const foldersIn = (parent: string): string[] =>
   readdirSync(join(ROOT, parent), { withFileTypes: true }).flatMap((entry) => (entry.isDirectory() ? entry.name : []));

@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { codeBlocksIn } from '../../support/manual-section.ts';
+import { ROOT } from '../../support/root.ts';
 import { until } from '../../support/wait.ts';
 import { Terminal } from './terminal.ts';
 
-const ROOT = join(import.meta.dirname, '../../..');
 const GUIDE = join(ROOT, 'docs/guide');
 const STARTED = /^Try:$/m;
 
