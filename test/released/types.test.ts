@@ -3,9 +3,9 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { publishedPackages } from '../../tools/release/published.ts';
-import { entriesIn, incompatibilities } from './types/compare.ts';
+import { ROOT } from '../support/root.ts';
+import { entriesIn, errorsInDeclarations, incompatibilities } from './types/compare.ts';
 
-const ROOT = join(import.meta.dirname, '../..');
 const ARCHIVES = join(import.meta.dirname, 'types');
 const BUILD_TIMEOUT_MS = 300_000;
 
@@ -33,14 +33,22 @@ beforeEach(() => {
 
 afterEach(() => rmSync(work, { recursive: true }));
 
+function builtEntries() {
+  execFileSync(join(ROOT, 'node_modules/.bin/tsc'), ['-b'], { cwd: ROOT, stdio: 'inherit' });
+  return entriesIn(publishedPackages().map(({ folder }) => join(ROOT, folder)));
+}
+
+test('no published declaration names a member that was left out as internal', { timeout: BUILD_TIMEOUT_MS }, () => {
+  expect(errorsInDeclarations(work, builtEntries())).toEqual([]);
+});
+
 const releases = readdirSync(ARCHIVES).flatMap((name) => /^(.+)\.tar\.xz$/.exec(name)?.[1] ?? []);
 
 test.each(releases)(
   'the public types are compatible with those of %s',
   (release) => {
-    execFileSync(join(ROOT, 'node_modules/.bin/tsc'), ['-b'], { cwd: ROOT, stdio: 'inherit' });
     execFileSync('tar', ['xf', join(ARCHIVES, `${release}.tar.xz`), '-C', work]);
-    const found = incompatibilities(work, entriesIn(publishedPackages().map(({ folder }) => join(ROOT, folder))));
+    const found = incompatibilities(work, builtEntries());
     expect([...found.keys()].sort(), [...found.values()].join('\n')).toEqual(ALLOWED[release]?.toSorted() ?? []);
   },
   BUILD_TIMEOUT_MS,

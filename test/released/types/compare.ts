@@ -160,6 +160,13 @@ type Keys<T> = T extends Function | readonly unknown[] ? never : T extends objec
 type Paths<T> = T extends unknown ? { [K in Keys<T>]: K | \`\${K}.\${Keys<T[K & keyof T]>}\` }[Keys<T>] : never;
 `;
 
+/** The compiler's errors in the declarations themselves, which users see without `skipLibCheck`. */
+export function errorsInDeclarations(work: string, current: Entries): string[] {
+  const lines = [...current.keys()].map((entry, i) => `export type * as e${i} from '${entry}';\n`);
+  writeFileSync(join(work, 'checks.mts'), lines.join(''));
+  return compile(work, current);
+}
+
 /** Returns the compiler's errors. */
 function compile(work: string, current: Entries): string[] {
   const compilerOptions = {

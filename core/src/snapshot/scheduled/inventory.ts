@@ -76,7 +76,8 @@ export class Inventory {
     return this.damaged.size + this.#damagedManifests.size;
   }
 
-  add({ name, takenAt, scheduled = 0, spared = [] }: SnapshotManifest, files: Iterable<string>): void {
+  add(manifest: SnapshotManifest, files: Iterable<string>): void {
+    const { name, takenAt, scheduled = 0, spared = [] } = manifest;
     this.#snapshots.set(name, takenAt);
     if (scheduled >= this.sequence) this.#spared = spared;
     this.sequence = Math.max(this.sequence, scheduled);

@@ -8,7 +8,7 @@ import type { EngineInstance } from '../../engine/instance.ts';
 import type { Meta } from '../../meta/port.ts';
 import { rowsOf } from '../../meta/rows-of.ts';
 import { RobustError } from '../../runtime/errors.ts';
-import { deletesMore } from '../../settings/deletes-more.ts';
+import { deletesMore, type Lowered } from '../../settings/deletes-more.ts';
 import type { TopicPolicy } from '../../settings/policy.ts';
 import { hasAllOf, originalOf } from '../../topics/restored-start.ts';
 import { topicCodec, topicKey, topicOf } from '../../topics/table.ts';
@@ -49,9 +49,11 @@ interface Loss {
   readonly takes: 'trimmed' | 'oldest' | ((segment: SavedSegment) => boolean);
 }
 
-type Version = Pick<SavedTopic, 'id' | 'settings' | 'overrides' | 'lowered' | 'trimmedAt'> & {
+interface Version extends Pick<SavedTopic, 'id' | 'settings' | 'overrides'> {
+  readonly lowered?: Lowered | undefined;
+  readonly trimmedAt?: number;
   readonly shards: readonly { readonly logStart: number }[];
-};
+}
 
 /** The topic as it is now, in the form that a snapshot would have. */
 export async function liveVersion(meta: Meta, policy: TopicPolicy, name: string): Promise<Version | undefined> {
