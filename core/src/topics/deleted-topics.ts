@@ -5,6 +5,7 @@ import { type SegmentRow, segmentIdPrefix } from '../chain/chain.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import { MOVES, OWNERS } from '../membership/rows.ts';
 import type { MetaEntry, MetaMutation } from '../meta/port.ts';
+import { putAll } from '../meta/put-all.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { pagesOf, rowsOf } from '../meta/rows-of.ts';
 import { Lanes } from '../runtime/async/lanes.ts';
@@ -13,7 +14,7 @@ import type { ShardEnvironment } from '../shard/environment.ts';
 import { deleteSegment } from '../shard/upkeep/deletion.ts';
 import { delegateDeletion, delegateTopicDeletion } from '../shard/upkeep/drops.ts';
 import { deleteWithPrefix, emptyPrefixes } from '../shard/upkeep/empty-prefixes.ts';
-import { keep } from '../shard/upkeep/keep.ts';
+import { keptRows } from '../shard/upkeep/keep.ts';
 import { deletingKey, type TopicRow } from './table.ts';
 
 /** Kept small, because the commit that deletes a page of rows may also write one new row for each. */
@@ -150,13 +151,16 @@ async function deleteSegments(
   progress: () => void,
 ): Promise<boolean> {
   let isAllDeleted = true;
+  // taken before the rows are read, so that a node that froze with them does not keep them for longer
+  const lostAt = environment.clock.wall();
   for (const prefix of segmentPrefixes(topic.id))
     for await (const { entries } of pagesOf(environment.meta, { prefix, limit: PAGE_SIZE })) {
       if (environment.signal.aborted) return false;
       // only a chain's rows are SEALED, and the others are ignored
       const rows = entries.map((entry) => [segmentIn(entry) as SegmentRow, Number(entry.key.split('/')[2])] as const);
       const own = new Map(rows.filter(([row]) => row.instance === instance));
-      if (topic.overrides.annotations?.[ERASE_ANNOTATION] === undefined) await keep(environment, topic, own);
+      if (topic.overrides.annotations?.[ERASE_ANNOTATION] === undefined)
+        await putAll(environment, await keptRows(environment, topic, own, lostAt));
       const done: string[] = [];
       const left: Puts[number][] = [];
       for (const entry of entries) {

@@ -3,17 +3,20 @@ import type { Topic } from '../../adapter.ts';
 import { type KnownRetention, knownRetentions, readKeep } from '../../chain/backed-up.ts';
 import { firstAppendAt, type SegmentRow } from '../../chain/chain.ts';
 import { readReferences, referencePut } from '../../chain/references.ts';
-import { putAll } from '../../meta/put-all.ts';
+import { inCommits, type Put } from '../../meta/put-all.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import type { ShardEnvironment } from '../environment.ts';
 import type { LogView } from '../log-view.ts';
 import { rowsPastRetention } from './pinned.ts';
 
+/** Those of `ChainStore`'s commits. */
+const GUARDS = 3;
+
 /**
  * Call it before the rows leave the chain. Those that expire under the retention that a backup knows are not kept.
  * @param wall the time by which the rows have expired, since the deletion clock can step back
  */
-export function keepInLog(
+export async function keepInLog(
   log: LogView,
   rows: readonly SegmentRow[],
   wall: number = deletionTime(log.environment.clock),
@@ -22,7 +25,10 @@ export function keepInLog(
   // an offset, because the chain may have been read again or trimmed by the time that the retentions are known
   const expiredTo = ({ retention }: KnownRetention): number =>
     Math.max(log.logStart, rowsPastRetention(log, retention, wall).at(-1)?.end ?? 0);
-  return keep(environment, topic, new Map(rows.map((row) => [row, index])), expiredTo);
+  const withShards = new Map(rows.map((row) => [row, index]));
+  const puts = await keptRows(environment, topic, withShards, environment.clock.wall(), expiredTo);
+  // guarded, so that a former owner cannot renew what its successor has kept
+  for await (const otherPuts of inCommits(puts, GUARDS)) await log.store.commit({ otherPuts });
 }
 
 /** Backups copy a compacted topic, so the results of its passes are not kept in turn. */
@@ -42,24 +48,27 @@ export async function keepBeforeCompaction(log: LogView, rows: readonly SegmentR
   );
 }
 
-/** @param rows with the index of their shard */
-export async function keep(
-  { meta, random, clock, engines, shortage }: ShardEnvironment,
+/**
+ * The references for those segments that backups need.
+ * @param rows with the index of their shard. @param lostAt the wall time at which the topic loses them
+ */
+export async function keptRows(
+  { meta, clock, engines, shortage }: ShardEnvironment,
   { id: topicId, name }: Pick<Topic, 'id' | 'name'>,
   rows: ReadonlyMap<SegmentRow, number>,
+  lostAt: number,
   expiredTo = (_known: KnownRetention): number => 0,
-): Promise<void> {
+): Promise<Put[]> {
   const inStores = [...rows].filter(([{ state, bytes, instance }]) => {
     const mayKeep = engines.get(instance)?.engine.shelf !== undefined && !shortage.isStoreFull(instance);
     return mayKeep && state === 'SEALED' && bytes > 0;
   });
-  if (inStores.length === 0) return;
-  const since = Math.floor(clock.wall());
+  if (inStores.length === 0) return [];
+  const since = Math.floor(lostAt);
   const known = await knownRetentions(meta, topicId, deletionTime(clock));
   const kept = { name, since, until: since + ((await readKeep(meta))?.keepMs ?? 0) };
   const needs = known.map((one) => ({ until: one.until ?? Infinity, from: expiredTo(one) }));
-  const puts = inStores
+  return inStores
     .filter(([row]) => needs.some(({ until, from }) => firstAppendAt(row) <= until && row.end > from))
     .map(([row, shard]) => referencePut({ topicId, shard, row, kept }));
-  await putAll({ meta, random }, puts);
 }

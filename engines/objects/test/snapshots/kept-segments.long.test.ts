@@ -3,7 +3,7 @@ import { silentLogger } from '@robustmq/core';
 import { KeptSegments, servicesOf } from '@robustmq/core/internal';
 import { expect, test, vi } from 'vitest';
 import { keepInLog } from '../../../../core/src/shard/upkeep/keep.ts';
-import { applyRetention } from '../../../../core/src/shard/upkeep/retention.ts';
+import { applyRetention, trimTo } from '../../../../core/src/shard/upkeep/retention.ts';
 import { Series } from '../../../../core/src/snapshot/scheduled/series.ts';
 import { errorResponse } from '../support/bucket.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
@@ -43,6 +43,22 @@ test('a node that froze while records expired does not keep them after the next 
   await world.wait(4 * HOUR);
   await world.clock.run(keepInLog(log, rows));
   expect([rows.length > 0, await world.cluster.rows('cluster/references/')]).toEqual([true, []]);
+});
+
+test('a frozen owner that comes back does not renew the time for which trimmed records are kept', async () => {
+  const world = await backedUp(ON_BUCKET, { size: 3 });
+  const { shard, process } = world.cluster.shard('orders', 0);
+  const { log } = shard;
+  process.pause();
+  await world.pass();
+  await world.commit('trim');
+  await world.wait(2 * DAY);
+  process.resume();
+  await expect(world.clock.run(trimTo(log, KEYS.length))).rejects.toThrow();
+  await world.wait(4 * DAY);
+  expect(world.inStore('first')).toBe(true);
+  await world.wait(2 * DAY, HOUR);
+  expect(world.inStore('first')).toBe(false);
 });
 
 test('expired records are not kept when the deletion clock is corrected while they are deleted', async () => {
