@@ -83,8 +83,8 @@ export function brokenConnections(requests: number): CallFault[] {
 /** A fault that follows a pause, in which another node writes. */
 interface Interruption extends CallFault {
   readonly pauseAt: 'beforeRequest' | 'beforeReply';
-  /** The pause lasts until the caller has given up. */
-  readonly isLate: boolean;
+  /** The pause lasts until the caller has given up. A late request never arrives, and no other node writes meanwhile. */
+  readonly late?: 'request' | 'reply';
   /** The client's other connections break during the pause, and with them a transaction that it began there. */
   readonly breaksOthers: boolean;
 }
@@ -109,19 +109,29 @@ const INTERRUPTIONS: readonly (readonly [
 
 /** Each kind of fault, after a pause at each request and reply of a call. */
 export function interruptions(requests: number): Interruption[] {
-  return positions(requests).flatMap((nth) =>
+  const neverArrives: Interruption = {
+    nth: requests,
+    fault: { how: 'refuse' },
+    pauseAt: 'beforeRequest',
+    late: 'request',
+    breaksOthers: false,
+    lastsMs: 0,
+    when: `when request ${requests} of ${requests} was held up, and then lost`,
+  };
+  const all = positions(requests).flatMap((nth) =>
     INTERRUPTIONS.filter(([, , , breaksOthers]) => !breaksOthers || nth < requests).map(
       ([pauseAt, fault, then, breaksOthers = false]) => ({
         nth,
         fault,
         pauseAt,
-        isLate: fault.how === 'delay' && nth >= requests - 1,
+        ...(fault.how === 'delay' && nth >= requests - 1 && { late: 'reply' as const }),
         breaksOthers,
         lastsMs: 0,
         when: `when another node wrote before ${pauseAt === 'beforeReply' ? 'reply' : 'request'} ${nth} of ${requests}, and then ${then}`,
       }),
     ),
   );
+  return requests === 0 ? [] : [...all, neverArrives];
 }
 
 function positions(requests: number): number[] {

@@ -30,7 +30,7 @@ interface Setup {
   readonly rival: Client;
   readonly series: Series;
   readonly calls: FaultedCalls;
-  /** How long a late reply is held back, unless its call ends earlier. */
+  /** How long a late request or reply is held back, unless its call ends earlier. */
   readonly lateMs: number;
 }
 
@@ -40,7 +40,7 @@ export async function contestCalls(setup: Setup): Promise<void> {
   const neighbor = store.fit({ name: 'neighbor', parts: 1, partBytes: 500 });
   await store.write(neighbor, OLD);
   let count = 0;
-  for (const { contestOf, withLateReply } of contestsOf(setup)) {
+  for (const { contestOf, withLate } of contestsOf(setup)) {
     const prepare = async (): Promise<Contest> => {
       // a new item each time, because a call that threw may still take effect
       const item = { ...neighbor, name: `contested-${count++}` };
@@ -53,8 +53,8 @@ export async function contestCalls(setup: Setup): Promise<void> {
     const requests = await eventually('the store did not work without a fault', async () =>
       calls.countRequests((await prepare()).call),
     );
-    for (const { pauseAt, isLate, breaksOthers, ...fault } of interruptions(requests)) {
-      if (isLate && !withLateReply) continue;
+    for (const { pauseAt, late, breaksOthers, ...fault } of interruptions(requests)) {
+      if (late && !withLate.includes(late)) continue;
       const { when } = fault;
       const stuck = `the store did not work again after a call failed ${when}`;
       const contest = await eventually(stuck, prepare);
@@ -63,14 +63,14 @@ export async function contestCalls(setup: Setup): Promise<void> {
       let rivalWrite: Promise<boolean> | undefined;
       let nextRead: Promise<number | undefined> | undefined;
       const pause = async (breakOthers?: () => void): Promise<void> => {
-        rivalWrite = succeeds(contest.rival());
+        rivalWrite = late === 'request' ? Promise.resolve(false) : succeeds(contest.rival());
         await settlesWithin(systemClock, RIVAL_WAIT_MS, rivalWrite);
         if (breaksOthers) {
           breakOthers?.();
           await setTimeout(RECONNECT_MS);
         }
-        if (isLate && store instanceof ObjectClient) store.abortLastCall();
-        if (isLate) await settlesWithin(systemClock, lateMs, succeeds(call));
+        if (late && store instanceof ObjectClient) store.abortLastCall();
+        if (late) await settlesWithin(systemClock, lateMs, succeeds(call));
         nextRead = store
           .read(neighbor)
           .catch((error) => (error instanceof assert.AssertionError ? DAMAGED : undefined));
@@ -93,8 +93,12 @@ export async function contestCalls(setup: Setup): Promise<void> {
   }
 }
 
-/** A late reply takes seconds, so only one write and one read get it. */
-function contestsOf({ store, rival, series }: Setup): { contestOf(item: Item): Contest; withLateReply: boolean }[] {
+/** A late request or reply takes seconds, so each method gets only those that can mislead it. */
+function contestsOf({
+  store,
+  rival,
+  series,
+}: Setup): { contestOf(item: Item): Contest; withLate: readonly ('request' | 'reply')[] }[] {
   const read = (item: Item): Contest =>
     reading(
       METHODS[series].read,
@@ -103,8 +107,8 @@ function contestsOf({ store, rival, series }: Setup): { contestOf(item: Item): C
     );
   if (!(store instanceof KeyValueClient && rival instanceof KeyValueClient))
     return [
-      { contestOf: (item) => putting(store, rival, item), withLateReply: true },
-      { contestOf: read, withLateReply: true },
+      { contestOf: (item) => putting(store, rival, item), withLate: ['request', 'reply'] },
+      { contestOf: read, withLate: ['reply'] },
     ];
   const get = ({ name }: Item): Contest =>
     reading(
@@ -113,10 +117,10 @@ function contestsOf({ store, rival, series }: Setup): { contestOf(item: Item): C
       (version) => rival.batch([[`${name}-value`, binary(version)]]),
     );
   return [
-    { contestOf: (item) => takeover(store, rival, item, binary(OLD)), withLateReply: true },
-    { contestOf: (item) => takeover(store, rival, item, undefined), withLateReply: false },
-    { contestOf: read, withLateReply: true },
-    { contestOf: get, withLateReply: false },
+    { contestOf: (item) => takeover(store, rival, item, binary(OLD)), withLate: ['request', 'reply'] },
+    { contestOf: (item) => takeover(store, rival, item, undefined), withLate: [] },
+    { contestOf: read, withLate: ['reply'] },
+    { contestOf: get, withLate: ['request'] },
   ];
 }
 

@@ -75,6 +75,8 @@ function openSession({ address, bug }) {
     attempt(request, signal).catch((error) => {
       isExhausted = bug === 'leaks its connection';
       if (bug === `resends if ${error.message}`) return attempt(request);
+      if (bug === `makes up the reply to a late ${request[0]}` && error.message === 'late')
+        return request[0] === 'commit' || null;
       throw error;
     });
   const inTurn = (work) => {
