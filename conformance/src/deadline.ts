@@ -1,8 +1,14 @@
 import { systemClock, type Timer } from '@robustmq/core';
 import { Inconclusive } from './check.ts';
 
-/** Multiplies the time limits inside a check. `runCheck` sets it from the option `timeoutMs`. */
-export const deadlines: { scale: number } = { scale: 1 };
+interface Deadlines {
+  /** Multiplies the time limits inside a check. `runCheck` sets it from the option `timeoutMs`. */
+  scale: number;
+  /** Is told how long the check that starts may take, and null when it has ended. */
+  announce?(limitMs: number | null): void;
+}
+
+export const deadlines: Deadlines = { scale: 1 };
 
 /** Settles like `work`, or rejects with an {@link Inconclusive} after `ms`, multiplied by `scale`. */
 export async function withDeadline<T>(

@@ -84,6 +84,8 @@ export async function runCheck(
   if (outage !== undefined) throw await checkFailure(check, { ...options, serviceWatch: undefined }, outage);
   const timeoutMs = timeoutOf(check, options);
   deadlines.scale = Math.max(1, (options.timeoutMs ?? 0) / DEFAULT_TIMEOUT_MS);
+  // opening, running and disposing each have the limit
+  deadlines.announce?.(3 * timeoutMs);
   // the harness's timers do not keep the process alive, so it could otherwise exit in the middle of a check
   const alive = setInterval(() => {}, 60_000);
   // an unhandled rejection would end the process and lose the results of all other checks
@@ -124,6 +126,7 @@ export async function runCheck(
     process.off('unhandledRejection', unhandled);
     process.off('rejectionHandled', handled);
     clearInterval(alive);
+    deadlines.announce?.(null);
   }
 }
 

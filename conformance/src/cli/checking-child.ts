@@ -9,11 +9,12 @@ import type { Begin, Outcome, SerializedFailure, ToChild } from './child-message
 import { reportLeakedResources } from './leaked-resources.ts';
 import { stageOf, type Task } from './stages.ts';
 import { messageOf } from './verdict.ts';
+import { announceLimits } from './watchdog.ts';
 
 const EXIT_GRACE_MS = 2500;
 
 let runContext: Begin & { readonly definition: EngineDefinition };
-let queue = Promise.resolve();
+let queue = announceLimits();
 process.on('message', (message: ToChild) => {
   queue = queue.then(() => ('url' in message ? begin(message) : check(message)));
 });

@@ -4,6 +4,7 @@ import { stopProcesses } from './in-processes.ts';
 import { reportLeakedResources } from './leaked-resources.ts';
 import { command } from './main.ts';
 import { RunRecord } from './run-record.ts';
+import { announceLimits } from './watchdog.ts';
 
 void run(process.argv.slice(2));
 
@@ -14,6 +15,7 @@ async function run([scratch = '', ...words]: readonly string[]): Promise<void> {
     process.on(event, () => void stopProcesses().finally(() => process.exit(EXIT_INTERRUPTED)));
   if (!process.connected) return;
   process.channel?.unref();
+  await announceLimits();
   // standard output is reserved for the scorecard; an engine's output would break programs that parse it
   const card = process.stdout.write.bind(process.stdout);
   process.stdout.write = process.stderr.write.bind(process.stderr);

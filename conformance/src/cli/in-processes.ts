@@ -1,5 +1,5 @@
 import { type ChildProcess, fork } from 'node:child_process';
-import { once } from 'node:events';
+import { on } from 'node:events';
 import { systemClock } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import { type Facts, FailedWithSeed } from '../check.ts';
@@ -9,6 +9,7 @@ import { mergeFacts, type Scorecard } from '../scorecard.ts';
 import type { Begin, Outcome, SerializedFailure, ToChild } from './child-messages.ts';
 import { describeEarlyExit } from './exits.ts';
 import { STAGES, type Task, tasksOf } from './stages.ts';
+import { describeBlock, isLimit, Watchdog } from './watchdog.ts';
 
 export interface ParallelRunOptions extends Begin {
   readonly only: readonly string[];
@@ -79,6 +80,9 @@ function longestFirst(tasks: readonly Task[]): Task[] {
 /** The engine ended a child process. The message is printed without a stack trace. */
 export class EngineExitedProcessError extends Error {}
 
+/** The engine blocked a child process, which was then killed. */
+export class EngineBlockedError extends EngineExitedProcessError {}
+
 /** Kills all running children. Once this settles, none of them writes any more. */
 export async function stopProcesses(): Promise<void> {
   await Promise.all([...runningChildren].map((child) => child.kill()));
@@ -94,10 +98,15 @@ class Child {
   constructor({ url, config, seed, timeoutMs }: ParallelRunOptions) {
     // standard output is reserved for the scorecard
     this.#process = fork(CHILD, [], { stdio: ['ignore', 2, 2, 'ipc'], serialization: 'advanced' });
+    const watchdog = new Watchdog(this.#process);
     this.#ended = new Promise((_, reject) => {
       this.#process.once('error', reject);
       this.#process.once('exit', (code, signal) =>
-        reject(new EngineExitedProcessError(describeEarlyExit(code, signal, this.#activity))),
+        reject(
+          watchdog.hasFired
+            ? new EngineBlockedError(describeBlock(this.#activity))
+            : new EngineExitedProcessError(describeEarlyExit(code, signal, this.#activity)),
+        ),
       );
     });
     runningChildren.add(this);
@@ -108,9 +117,12 @@ class Child {
   async check(task: Task): Promise<Outcome> {
     this.#activity = `${task.id} ran`;
     this.#send(task);
-    const answer = once(this.#process, 'message') as Promise<[Outcome]>;
-    const [outcome] = await Promise.race([answer, this.#ended]);
-    return outcome;
+    return await Promise.race([this.#nextOutcome(), this.#ended]);
+  }
+
+  async #nextOutcome(): Promise<Outcome> {
+    for await (const [message] of on(this.#process, 'message')) if (!isLimit(message)) return message;
+    return await this.#ended;
   }
 
   /**

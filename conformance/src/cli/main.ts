@@ -4,7 +4,7 @@ import { storeChecksOf } from '../promises.ts';
 import { parseArguments, USAGE, UsageError } from './arguments.ts';
 import { formatCard } from './card.ts';
 import { EXIT_CODES, EXIT_ERROR } from './exits.ts';
-import { EngineExitedProcessError } from './in-processes.ts';
+import { EngineBlockedError, EngineExitedProcessError } from './in-processes.ts';
 import { formatMarkdown } from './markdown.ts';
 import { Progress } from './progress.ts';
 import { type Proof, prove, suiteVersion } from './prove.ts';
@@ -21,7 +21,7 @@ export async function command(words: readonly string[], terminal: Terminal, reco
     const text = error instanceof UsageError ? `${error.message}\n\n${USAGE}` : `${textOf(error)}\n`;
     terminal.stderr.write(`robust-conformance: ${text}`);
     if (error instanceof EngineExitedProcessError && record) terminal.stderr.write(`${record.describe()}\n`);
-    return EXIT_ERROR;
+    return error instanceof EngineBlockedError ? EXIT_CODES['could not tell'] : EXIT_ERROR;
   }
 }
 

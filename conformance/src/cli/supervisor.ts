@@ -4,8 +4,9 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describeEarlyExit, EXIT_ERROR, EXIT_INTERRUPTED, STOP_SIGNALS } from './exits.ts';
+import { describeEarlyExit, EXIT_CODES, EXIT_ERROR, EXIT_INTERRUPTED, STOP_SIGNALS } from './exits.ts';
 import { RunRecord } from './run-record.ts';
+import { describeBlock, Watchdog } from './watchdog.ts';
 
 const CHILD = new URL(import.meta.url.endsWith('.ts') ? './command-child.ts' : './command-child.js', import.meta.url);
 
@@ -39,14 +40,19 @@ function scratchFolder(): string | undefined {
 
 async function supervise(words: readonly string[], scratch: string): Promise<number> {
   const child = fork(CHILD, [scratch, ...words]);
+  const watchdog = new Watchdog(child);
   // a second signal also ends an engine that blocks the event loop
   for (const signal of STOP_SIGNALS) process.on(signal, () => child.kill(child.killed ? 'SIGKILL' : signal));
   const [code, signal] = await once(child, 'exit');
+  const record = new RunRecord(scratch);
+  if (watchdog.hasFired) {
+    process.stderr.write(`\nrobust-conformance: ${describeBlock(record.activity)}\n${record.describe()}\n`);
+    return EXIT_CODES['could not tell'];
+  }
   if (child.killed) {
     process.stderr.write('\nstopped\n');
     return EXIT_INTERRUPTED;
   }
-  const record = new RunRecord(scratch);
   if (record.isComplete && code !== null) return code;
   const text = record.isComplete
     ? `the process ended with ${signal} after the run`

@@ -216,6 +216,18 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     expect(readdirSync(scratch).filter((name) => name.startsWith('robust'))).toEqual([]);
   });
 
+  it.each(['1', '2'])('exits with 3 when the engine blocks the event loop, with --jobs %s', async (jobs) => {
+    await using folder = await emptyFolder();
+    await folder.write(
+      'engine.mjs',
+      modifiedEngineSource('', 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);'),
+    );
+    const flags = ['--only', 'SHARD-001,SHARD-002', '--timeout', '0.2', '--jobs', jobs];
+    const { code, stderr } = await runNode([BIN, './engine.mjs', ...flags], { cwd: folder.dir });
+    expect(code, stderr).toBe(3);
+    expect(stderr).toMatch(/the event loop was blocked .* while .*SHARD-00\d ran\. Could not tell.*Not tested: 4/s);
+  });
+
   it.each([
     ['1', /SIGKILL.*while engine SHARD-002 ran.*Passed: 1\nFailed: 0\nNot tested: \d+ \(engine SHARD-002, /s],
     ['2', /SIGKILL.*while SHARD-\d+ ran.*Not tested: \d+ \(.*shard SHARD-003/s],
