@@ -21,11 +21,14 @@ export function url(path: readonly string[], query: Query = {}): string {
 export class NodeError extends Error {
   /** The message without the hint. */
   readonly reason: string;
+  /** The request is invalid or not allowed, so repeating it does not help. */
+  readonly isRefusal: boolean;
 
-  constructor({ code, message, hint }: ErrorBody) {
+  constructor(status: number, { code, message, hint }: ErrorBody) {
     super([message, hint].filter(Boolean).join('. '));
     this.name = code;
     this.reason = message;
+    this.isRefusal = [400, 401, 403, 404, 409].includes(status);
   }
 }
 
@@ -45,8 +48,8 @@ export async function request(address: string, init: RequestInit = {}): Promise<
   const errorBody: ErrorBody & { readonly reason?: string } = await answer
     .json()
     .catch(() => ({ code: `${answer.status}`, message: answer.statusText }));
-  if (errorBody.reason === undefined) throw new NodeError(errorBody);
-  throw new NodeError({ code: MANAGEMENT_ERRORS[answer.status] ?? 'Error', message: errorBody.reason });
+  if (errorBody.reason === undefined) throw new NodeError(answer.status, errorBody);
+  throw new NodeError(answer.status, { code: MANAGEMENT_ERRORS[answer.status] ?? 'Error', message: errorBody.reason });
 }
 
 export async function call<T>(method: string, address: string, body?: object): Promise<T> {

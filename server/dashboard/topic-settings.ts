@@ -4,25 +4,20 @@
  */
 import type { JsonSchema } from '@robustmq/core';
 import { h } from 'preact';
-import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useContext, useRef } from 'preact/hooks';
 import type { EnginesJson } from '../src/features/cost/usage-routes.ts';
-import type { TopicTablesJson } from '../src/features/tables/table-lookup.ts';
 import type { TopicJson, TopicSettingsJson } from '../src/features/topics/topic-routes.ts';
-import type { EffectsJson } from '../src/features/undo/effects.ts';
-import { call, NodeError, url, useJson } from './api.ts';
+import { call, url, useJson } from './api.ts';
 import { Field, Form, type Values } from './form.ts';
 import { exact } from './format.ts';
-import { CODE_SPAN, card, hrefOf, note, row, table, type View, whenLoaded } from './layout.ts';
+import { card, hrefOf, note, row, table, type View, whenLoaded } from './layout.ts';
 import { LiveContext } from './live.ts';
 import { usePermissions } from './permissions.ts';
+import { type Edits, useEdits } from './setting-edits.ts';
 import { SETTING_GROUPS } from './setting-groups.ts';
 import { TierEditor } from './tier-editor.ts';
+import { type AlterProps, type Changed, change, plainText, WITH_WARNINGS, warningsOf } from './topic-change.ts';
 import { DeleteTopic } from './topic-delete.ts';
-
-export interface AlterProps {
-  readonly topic: TopicJson & TopicTablesJson;
-  altered(): void;
-}
 
 interface Setting {
   /** For example `retention.ms`. */
@@ -37,31 +32,24 @@ interface Setting {
   readonly origin: string;
 }
 
-interface FieldsProps {
-  readonly all: readonly Setting[];
-  /** What the user has typed, by path. The other fields follow the node. */
-  readonly edits: Values;
-  setEdits(change: (edits: Values) => Values): void;
-}
-
 export function NewTopic({ name: initial }: { readonly name: string }): View {
   const permissions = usePermissions('topic', initial);
-  const [edits, setEdits] = useState<Values>({});
-  const form = whenLoaded(useJson<TopicSettingsJson>(url(['topic-settings'])), ({ schema, defaults }) => {
-    const all = settingsIn(schema, defaults, {});
+  const loaded = useJson<TopicSettingsJson>(url(['topic-settings']));
+  const all = loaded.data ? settingsIn(loaded.data.schema, loaded.data.defaults, {}) : [];
+  const edits = useEdits(all);
+  const form = whenLoaded(loaded, () => {
     const submit = async ({ name = '' }: Values): Promise<string> => {
       const settings = overridesOf(
-        all.filter(({ path }) => edits[path]?.trim()),
-        edits,
+        all.filter(({ path }) => edits.texts[path]?.trim()),
+        edits.texts,
       );
-      location.hash = hrefOf(
-        'topics',
-        (await call<TopicJson>('POST', url(['topics']), { name: name.trim(), settings })).name,
-      );
+      const created = await call<Changed>('POST', url(['topics'], WITH_WARNINGS), { name: name.trim(), settings });
+      if (created.warnings !== undefined) alert(plainText(`Created.${warningsOf(created)}`));
+      location.hash = hrefOf('topics', created.name);
       return 'Created.';
     };
     const name = h(Field, { label: 'Name', name: 'name', initial, required: true, help: 'Letters, digits, and . _ -' });
-    return h(Form, { action: 'Create', submit }, row(name), h(Fields, { all, edits, setEdits }));
+    return h(Form, { action: 'Create', submit }, row(name), h(Fields, { all, edits }));
   });
   const refusal = note('You may not create this topic. Ask an operator for the permission.');
   const content = permissions?.operations.includes('create') ? form : permissions && refusal;
@@ -70,15 +58,14 @@ export function NewTopic({ name: initial }: { readonly name: string }): View {
 
 export function TopicSettings({ topic, altered }: AlterProps): View {
   const operations = usePermissions('topic', topic.name)?.operations;
-  const [edits, setEdits] = useState<Values>({});
-  // what was saved stands in for the topic's values until they are loaded again
-  const shown = useRef<{ readonly topic: TopicJson; saved?: Values }>({ topic });
+  const loaded = useJson<TopicSettingsJson>(url(['topic-settings']));
+  // the answer to a save stands in for the topic until it is loaded again
+  const shown = useRef<{ readonly topic: TopicJson; saved?: TopicJson }>({ topic });
   if (shown.current.topic !== topic) shown.current = { topic };
-  const form = whenLoaded(useJson<TopicSettingsJson>(url(['topic-settings'])), ({ schema }) => {
-    const all = settingsIn(schema, topic.settings, topic.origins).map((setting) => ({
-      ...setting,
-      own: shown.current.saved?.[setting.path] ?? setting.own,
-    }));
+  const { settings, origins } = shown.current.saved ?? topic;
+  const all = loaded.data ? settingsIn(loaded.data.schema, settings, origins) : [];
+  const edits = useEdits(all);
+  const form = whenLoaded(loaded, () => {
     if (operations === undefined) return note('Loading…');
     if (!operations.includes('alter'))
       return grouped(all, (settings) =>
@@ -90,35 +77,19 @@ export function TopicSettings({ topic, altered }: AlterProps): View {
       );
     const submit = async (): Promise<string> => {
       // send only the edited fields: someone else may have changed the others in the meantime
-      const edited = all.filter(({ path }) => path in edits);
-      const warnings = edited.length === 0 ? undefined : await alter({ topic, altered }, overridesOf(edited, edits));
-      if (warnings === undefined) return 'Nothing was changed.';
-      shown.current.saved = { ...shown.current.saved, ...edits };
-      setEdits((now) => ({ ...now })); // shows the saved values, which ends their edits
-      return `Saved.${warnings}`;
+      const edited = all.filter(({ path }) => path in edits.texts);
+      const changed = edited.length === 0 ? undefined : await change(topic, overridesOf(edited, edits.texts));
+      if (changed === undefined) return 'Nothing was changed.';
+      shown.current.saved = changed;
+      edits.saved(edits.texts);
+      altered();
+      return `Saved.${warningsOf(changed)}`;
     };
-    return h(Form, { action: 'Save', submit }, h(Fields, { all, edits, setEdits }));
+    const dropped = `Changed on the node while you were editing, so your edit was dropped: ${edits.overtaken.join(', ')}.`;
+    const notice = edits.overtaken.length > 0 && h('p', { role: 'alert' }, dropped);
+    return h(Form, { action: 'Save', submit }, h(Fields, { all, edits }), notice);
   });
   return [card('Settings', form), !topic.internal && operations?.includes('delete') && h(DeleteTopic, { topic })];
-}
-
-/** @returns the warnings as text, or `undefined` if the user declines to lose records or durability */
-export async function alter({ topic, altered }: AlterProps, settings: object): Promise<string | undefined> {
-  const address = url(['topics', topic.name]);
-  // the change itself reports invalid settings
-  const effects = await call<EffectsJson>('POST', url(['topics', topic.name, 'effects']), { settings }).catch(() => {});
-  if (effects?.backup !== undefined && !ask(`${effects.lines.join('\n')}\n\nChange the settings?`)) return undefined;
-  let answer: { readonly warnings?: readonly string[] };
-  try {
-    answer = await call('PATCH', address, { settings });
-  } catch (error) {
-    if (!(error instanceof NodeError) || error.name !== 'WEAKER_DURABILITY') throw error;
-    // the hint names the command's flag
-    if (!ask(`${error.reason}.\n\nAllow weaker durability?`)) return undefined;
-    answer = await call('PATCH', address, { settings, allowWeakerDurability: true });
-  }
-  altered();
-  return (answer.warnings ?? []).map((warning) => ` Warning: ${warning}.`).join('');
 }
 
 export function writesTable({ settings }: TopicJson): boolean {
@@ -131,18 +102,7 @@ export function useTableStores(): string[] {
   return ['directory', ...engines.filter(({ canStoreTables }) => canStoreTables).map(({ instance }) => instance)];
 }
 
-/** The browser's dialog cannot show code. */
-function ask(question: string): boolean {
-  return confirm(question.replace(CODE_SPAN, '"$1"'));
-}
-
-function Fields({ all, edits, setEdits }: FieldsProps): View {
-  // an edit ends once it equals the node's value, whichever of the two has changed
-  useLayoutEffect(() => {
-    const ended = all.filter(({ path, own }) => edits[path] === own).map(({ path }) => path);
-    if (ended.length > 0)
-      setEdits((now) => Object.fromEntries(Object.entries(now).filter(([path]) => !ended.includes(path))));
-  });
+function Fields({ all, edits }: { readonly all: readonly Setting[]; readonly edits: Edits }): View {
   const engines = useContext(LiveContext).status?.engines.map(({ instance }) => instance) ?? [];
   const choices: Record<string, string[]> = {
     engine: engines,
@@ -153,8 +113,8 @@ function Fields({ all, edits, setEdits }: FieldsProps): View {
     const { path, label, schema, text, own, origin } = setting;
     // a description explains special values as `; never: keep all`
     const help = `${schema.description}`.replace(/(^|; )([\w%,]+): /g, '$1`$2`: ');
-    const changed = (value: string): void => setEdits((now) => ({ ...now, [path]: value }));
-    const common = { label, name: path, help: `\`${path}\` ${help}`, value: edits[path] ?? own, changed };
+    const changed = (value: string): void => edits.change(setting, value);
+    const common = { label, name: path, help: `\`${path}\` ${help}`, value: edits.texts[path] ?? own, changed };
     if (path === 'archive.tiers') return h(TierEditor, { ...common, engines, inherited: own ? '' : text || '[]' });
     const options = choices[path] ?? (Array.isArray(schema.enum) ? schema.enum.filter(Boolean) : undefined);
     const placeholder = own ? 'by rule or default' : `${valueText(setting)} (${origin})`;
@@ -199,17 +159,18 @@ function overridesOf(settings: readonly Setting[], values: Values): object {
   for (const { path, label, schema } of settings) {
     const [group = '', name] = path.split('.');
     const value = parseField(values[path]?.trim() ?? '', schema);
-    for (const duration of Array.isArray(value) ? value.map(({ after }) => after) : schema.unit === 'ms' ? [value] : [])
-      requireUnit(label, `${duration}`.trim());
+    if (Array.isArray(value)) for (const { after } of value) requireUnit(label, 'ms', `${after}`.trim());
+    else if (schema.unit) requireUnit(label, schema.unit, `${value}`);
     overrides[group] = name === undefined ? value : Object.assign({ [name]: value }, overrides[group]);
   }
   return overrides;
 }
 
-/** The node takes a bare number for milliseconds, where most people mean days. */
-function requireUnit(label: string, text: string): void {
-  if (Number(text) > 0)
-    throw new Error(`${label}: ${text} has no unit. Write ${text}d for days, or ${text}ms for milliseconds`);
+/** The node takes a bare number for milliseconds or bytes, where most people mean days or gigabytes. */
+function requireUnit(label: string, unit: unknown, text: string): void {
+  const choices =
+    unit === 'ms' ? `${text}d for days, or ${text}ms for milliseconds` : `${text}GiB, or ${text}B for bytes`;
+  if (Number(text) > 0) throw new Error(`${label}: ${text} has no unit. Write ${choices}`);
 }
 
 /** Converts a field's text without validating it: the node parses units and reports invalid values. */

@@ -20,7 +20,7 @@ export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
     minimum: 1,
     maximum: 10_000,
     default: 1,
-    description: 'Number of shards (Kafka partitions) of a new topic',
+    description: 'Number of shards (Kafka partitions). It can be raised later, but not lowered',
   },
   retention: orNever(
     section('How long a shard keeps its segments; a duration such as 7d sets ms; never: no limit by age or size', {

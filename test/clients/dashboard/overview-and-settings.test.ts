@@ -1,5 +1,5 @@
 /** The order of the Overview, the settings form with its tier editor, and the segment counts of a topic. */
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { DAY_MS } from '../../../server/test/support/planted-node.ts';
 import { POLL_OPTIONS, startPage } from './browser-page.ts';
 import { startBusyNode } from './busy-node.ts';
@@ -157,23 +157,77 @@ test('an edit that another client has made too does not undo a later change', as
 test("the question about weaker durability gives the reason, without the command's flag", async () => {
   await node.api('topics', { name: 'weakened', settings: { engine: 'warm' } });
   await open('topics/weakened/settings');
-  const questions: string[] = [];
-  page.on('dialog', (dialog) => questions.push(dialog.message()) && dialog.accept());
+  const questions = answerDialogs('accept');
   await field('Engine').selectOption('memory');
   await press('Save');
   await expectText(/Saved/);
-  page.removeAllListeners('dialog');
   expect(questions.at(-1)).toMatch(/memory.*\.\n\nAllow weaker durability\?$/);
   expect(questions.join()).not.toContain('--allow');
 });
 
-test('a duration without a unit is refused, in a field and in a tier', async () => {
+test("an edit is dropped, with a notice, when the node's value changes", async () => {
+  await node.api('topics', { name: 'overtaken', settings: { retention: { ms: '7d' } } });
+  await open('topics/overtaken/settings');
+  await field('Keep records for').fill('48h');
+  await node.api('topics/overtaken', { settings: { retention: { ms: '365d' } } }, 'PATCH');
+  await expectText(/your edit was dropped: Keep records for/, page.getByRole('alert'));
+  expect(await field('Keep records for').inputValue()).toBe('365d');
+  await field('Segment size').fill('2048KiB');
+  expect(await save()).toEqual({ segment: { bytes: '2048KiB' } });
+  expect([await field('Segment size').inputValue(), await page.getByRole('alert').count()]).toEqual(['2MiB', 0]);
+});
+
+/** @returns the texts of the browser's dialogs from now on */
+function answerDialogs(answer: 'accept' | 'dismiss'): string[] {
+  const texts: string[] = [];
+  const listener = (dialog) => texts.push(dialog.message()) && dialog[answer]();
+  page.on('dialog', listener);
+  onTestFinished(() => void page.off('dialog', listener));
+  return texts;
+}
+
+test('a tier that the retention keeps empty gets a warning, in a new topic and after a change', async () => {
+  const texts = answerDialogs('accept');
+  await open('new-topic');
+  await field('Name').fill('ruled-short');
+  await field('Keep records for').fill('1d');
+  await press('Create');
+  await page.waitForURL(/topics\/ruled-short/);
+  expect(texts).toEqual([expect.stringMatching(/move to cold after 2d, but the retention deletes them after 1d/)]);
+  await open('topics/ruled-short/settings');
+  await tier(2, 'After').fill('30d');
+  await press('Save');
+  await expectText(/Saved\. Warning: .*move to cold after 30d, but the retention deletes them after 1d/);
+});
+
+test('the form asks before it adds shards, and when it cannot tell what a change deletes', async () => {
+  const questions = answerDialogs('dismiss');
+  await node.api('topics', { name: 'asked' });
+  await page.route(/topics\/asked\/effects/, (route) =>
+    route.fulfill({ status: 503, json: { code: 'TIMEOUT', message: 'late' } }),
+  );
+  await open('topics/asked/settings');
+  await field('Shards').fill('6');
+  await field('Keep records for').fill('1s');
+  await press('Save');
+  await expectText(/Nothing was changed/);
+  expect(questions).toEqual([
+    expect.stringMatching(/Could not tell whether this deletes records: late\n.*from 1 to 6 shards/),
+  ]);
+  expect((await node.api('topics/asked')).shardCount).toBe(1);
+});
+
+test('a duration or a size without a unit is refused, in a field and in a tier', async () => {
   await open('new-topic');
   await field('Name').fill('ruled-3');
   await field('Keep records for').fill('30');
   await press('Create');
   await expectText(/Keep records for: 30 has no unit\. Write 30d for days/, page.getByRole('alert'));
   await field('Keep records for').fill('300d');
+  await field('Segment size').fill('10');
+  await press('Create');
+  await expectText(/Segment size: 10 has no unit\. Write 10GiB, or 10B/, page.getByRole('alert'));
+  await field('Segment size').fill('');
   await press('Create');
   await page.waitForURL(/topics\/ruled-3/);
   await open('topics/ruled-3/settings');
