@@ -110,7 +110,7 @@ export const feature: NodeFeature = (app, context, parts) => {
 
 /** Queue routes for operators and for HTTP-only clients. Access rules treat a queue as a group. */
 function queueRoutes(app: FastifyInstance, context: AdminContext): void {
-  /** Repeats an idempotent call while the coordinator moves or loads, as it does for a cluster's first queue. */
+  /** Repeats an idempotent call while the coordinator or a shard moves or loads, as for a cluster's first queue. */
   const retried = <T>(call: (queues: Queues) => Promise<T>): Promise<T> =>
     retryUntil(context.clock, context.clock.monotonic() + COORDINATOR_WAIT_MS, () =>
       call(context.services.get(Queues)),
@@ -190,15 +190,14 @@ function queueRoutes(app: FastifyInstance, context: AdminContext): void {
       const { topic, to } = request.body;
       allow(request, 'read', topic);
       const target = resetTarget(to, context.clock.wall());
-      const offsets = await new Pace(context.clock).map(
-        context.storage().shards(findTopic(context, topic)),
-        async (shard) => {
-          const offset = await offsetOf(target, shard);
-          await retried((queues) => queues.reset(name, shard, offset));
-          return offset;
-        },
-      );
-      return { offsets };
+      const pace = new Pace(context.clock);
+      // all offsets first, so that a shard that is down does not leave the reset half done
+      const found = await pace.map(context.storage().shards(findTopic(context, topic)), async (shard) => ({
+        shard,
+        offset: await retried(() => offsetOf(target, shard)),
+      }));
+      await pace.map(found, ({ shard, offset }) => retried((queues) => queues.reset(name, shard, offset)));
+      return { offsets: found.map(({ offset }) => offset) };
     },
   );
 

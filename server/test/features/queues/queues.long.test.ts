@@ -1,9 +1,10 @@
 import { once } from 'node:events';
 import { Queues } from '@robustmq/broker-common';
-import { RobustError } from '@robustmq/core';
+import { RobustError, StorageError } from '@robustmq/core';
 import { CompressionTypes, Kafka, logLevel, Partitioners } from 'kafkajs';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { LocalQueues } from '../../../src/features/queues/local-queues.ts';
 import { command, portOf, urlOf, withNode } from '../../support/node-fixture.ts';
 
 const POLL_OPTIONS = { timeout: 30_000 };
@@ -52,6 +53,33 @@ test("an operator's requests wait while the queue's coordinator moves", () =>
       expect(spy).toHaveBeenCalledTimes(3);
       spy.mockRestore();
     }
+  }));
+
+test('a reset waits for a shard that moves, and changes nothing while one stays down', () =>
+  withJobs(async ({ node, cli, post }) => {
+    await cli('topic create wide --shards 3');
+    await cli('queue set work --from earliest');
+    await post('topics/wide/records', { records: [0, 1, 2].map((shard) => ({ value: 'a', shard })) });
+    await cli('queue reset work --topic wide --to earliest');
+    const floors = async () =>
+      JSON.parse((await cli('queue describe work --json')).out).positions.map(({ floor }) => floor);
+    const last = node.storage.shard(node.storage.topic('wide'), 2);
+    const down = new StorageError('NODE_DOWN', 'node 2 is down');
+    const offsets = vi.spyOn(last, 'offsets').mockRejectedValue(down);
+    expect((await cli('queue reset work --topic wide --to latest')).error).toContain('NODE_DOWN');
+    offsets.mockReset();
+    expect(await floors()).toEqual([0, 0, 0]);
+    offsets.mockRejectedValueOnce(down);
+    expect(await cli('queue reset work --topic wide --to latest')).toMatchObject({ code: 0 });
+    expect(await floors()).toEqual([1, 1, 1]);
+  }));
+
+test('`queue ls` does not claim that there are no queues while a node has not reported', () =>
+  withJobs(async ({ cli }) => {
+    const page = vi.spyOn(LocalQueues.prototype, 'page').mockResolvedValue({ rows: [], isComplete: false });
+    onTestFinished(() => page.mockRestore());
+    const { out, error } = await cli('queue ls');
+    expect([out, error]).toEqual(['The nodes that answered have no queues.\n', expect.stringContaining('incomplete')]);
   }));
 
 test('a queue keeps per-key order, redelivers, and skips expired messages', () =>

@@ -28,12 +28,13 @@ const queueLs: Command = {
     const kind = call.flags.get('kind');
     if (kind !== undefined && !KINDS.includes(kind)) throw usage(queueLs, `--kind must be one of ${KINDS.join(', ')}`);
     if (kind === undefined && call.flags.has('json')) return listShareGroups(call);
-    const queues = await fetchBacklogs(call, kind).catch((error: unknown) => {
+    const listing = await fetchBacklogs(call, kind).catch((error: unknown) => {
       // a node of an earlier release
       if (kind === undefined && error instanceof RobustError && error.code === 'NOT_FOUND') return undefined;
       throw error;
     });
-    if (queues === undefined) return listShareGroups(call);
+    if (listing === undefined) return listShareGroups(call);
+    const { queues, isComplete } = listing;
     const hasHeld = queues.some(({ held }) => held);
     const head = ['QUEUE', 'MEMBERS', 'KIND', 'VHOST', 'READY', 'UNACKED', 'OLDEST', ...(hasHeld ? ['HELD'] : [])];
     const rows = queues.map((queue) => [
@@ -46,7 +47,8 @@ const queueLs: Command = {
       queue.oldestAgeMs === undefined ? '-' : `${Math.floor(queue.oldestAgeMs / 1000)}s`,
       ...(hasHeld ? [queue.held ?? '-'] : []),
     ]);
-    return printResult(call, queues, () => (rows.length > 0 ? table(head, rows) : NO_QUEUES));
+    const none = isComplete ? NO_QUEUES : 'The nodes that answered have no queues.\n';
+    return printResult(call, queues, () => (rows.length > 0 ? table(head, rows) : none));
   },
 };
 
@@ -156,7 +158,7 @@ const queueDelete: Command = {
 
 export const queueCommands: readonly Command[] = [queueLs, queueDescribe, queueSet, queueReset, queueDelete];
 
-async function fetchBacklogs(call: Call, kind = 'all'): Promise<BacklogJson[]> {
+async function fetchBacklogs(call: Call, kind = 'all'): Promise<{ queues: BacklogJson[]; isComplete: boolean }> {
   const client = new AdminClient(call);
   const queues: BacklogJson[] = [];
   const silent = new Set<number>();
@@ -168,7 +170,7 @@ async function fetchBacklogs(call: Call, kind = 'all'): Promise<BacklogJson[]> {
     hasMore = page.queues.length === PAGE_SIZE;
   }
   warnIfIncomplete(call, silent.size > 0 ? [...silent] : undefined);
-  return queues;
+  return { queues, isComplete: silent.size === 0 };
 }
 
 async function listShareGroups(call: Call): Promise<ReturnType<typeof printResult>> {
