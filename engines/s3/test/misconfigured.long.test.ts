@@ -49,6 +49,11 @@ describe.each(['aws', 'minio'])('with the %s client', (client) => {
     expect(health.map(({ detail }) => detail)).toEqual([expect.stringMatching(/Signature.*secretAccessKey/)]);
   }, 30_000);
 
+  test('an endpoint that is not S3 is a wrong setting, and not a lost object', async () => {
+    const { health } = await open({ client }, (_request, response) => !!response.writeHead(404).end('{}'));
+    await expect.poll(() => health.at(-1)?.detail, { timeout: 20_000 }).toMatch(/^STORE_MISCONFIGURED/);
+  }, 30_000);
+
   test('createBucket reports no failure at the first start', async () => {
     const { health, bucket } = await open({ client, createBucket: true }, new AwsRules({ isMissing: true }).interfere);
     expect(bucket.objects.size).toBe(1);

@@ -74,11 +74,11 @@ function withoutNeedlessTrace(entry: LogEntry): LogEntry {
 
 /**
  * Formats a line as `2026-01-02T03:04:05.678Z warn message key=value`. An error's stack, code and hint follow on
- * separate lines. A summary of repeats has only the code.
+ * separate lines. A summary of repeats has only the code and the message.
  */
 function toText({ level, time, msg, err, ...fields }: LogEntry): string {
   const isSummary = 'repeated' in fields && typeof err?.code === 'string';
-  const rest = Object.entries(isSummary ? { ...fields, code: err.code } : fields)
+  const rest = Object.entries(isSummary ? { ...fields, code: err.code, error: err.message } : fields)
     .map(
       ([key, value]) =>
         ` ${key}=${typeof value === 'string' && !/[\s\p{Cc}]/u.test(value) ? value : JSON.stringify(value)}`,

@@ -50,5 +50,7 @@ test('a summary of repeats is one line of text', () => {
     for (const _ of [1, 2, 3]) logger.warn({ err: new StorageError('STORE_DENIED', 'no') }, 'it failed');
     logger.flush();
   });
-  expect(text).toMatch(/STORE_DENIED\n\S+ warn {2}it failed repeated=2 seconds=0 lastAt=\S+ code=STORE_DENIED\n$/);
+  expect(text).toMatch(
+    /STORE_DENIED\n\S+ warn {2}it failed repeated=2 seconds=0 lastAt=\S+ code=STORE_DENIED error=no\n$/,
+  );
 });
