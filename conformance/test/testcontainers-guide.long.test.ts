@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { ROOT } from '../../test/support/root.ts';
 import { fileServer } from './remote-files.ts';
 
 /**
@@ -37,7 +38,6 @@ export class GenericContainer {
 
 const ENGINE_SOURCE = `
 import { join } from 'node:path';
-import { ROOT } from '../../test/support/root.ts';
 import http from ${JSON.stringify(join(import.meta.dirname, 'http-engine.ts'))};
 const text = { type: 'string' };
 export default {
