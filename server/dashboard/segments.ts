@@ -12,7 +12,8 @@ import { BILLED_GB, count, duration, money, size } from './format.ts';
 import { card, EngineName, note, pager, row, table, useEngineColor, type View, whenLoaded } from './layout.ts';
 import { useMay } from './permissions.ts';
 import { StorageTotals, TopicStorage } from './storage.ts';
-import { type AlterProps, alter } from './topic-change.ts';
+import { alter } from './topic-change.ts';
+import type { AlterProps } from './topic-settings.ts';
 
 const SHARDS_PER_PAGE = 16;
 const SEGMENTS_PER_PAGE = 10;

@@ -1,12 +1,11 @@
 /** Changes a topic's settings, and first asks the user about anything that cannot be taken back. */
-import type { TopicTablesJson } from '../src/features/tables/table-lookup.ts';
 import type { TopicJson } from '../src/features/topics/topic-routes.ts';
 import type { EffectsJson } from '../src/features/undo/effects.ts';
 import { call, NodeError, type Query, url } from './api.ts';
 import { CODE_SPAN } from './layout.ts';
 
-export interface AlterProps {
-  readonly topic: TopicJson & TopicTablesJson;
+export interface Alterable<Topic = TopicJson> {
+  readonly topic: Topic;
   altered(): void;
 }
 
@@ -17,7 +16,7 @@ export interface Changed extends TopicJson {
 export const WITH_WARNINGS: Query = { warnings: 'true' };
 
 /** @returns the warnings as text, or `undefined` if the user declines */
-export async function alter({ topic, altered }: AlterProps, settings: object): Promise<string | undefined> {
+export async function alter({ topic, altered }: Alterable, settings: object): Promise<string | undefined> {
   const changed = await change(topic, settings);
   if (changed !== undefined) altered();
   return changed && warningsOf(changed);

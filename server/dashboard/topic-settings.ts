@@ -6,6 +6,7 @@ import type { JsonSchema } from '@robustmq/core';
 import { h } from 'preact';
 import { useContext, useRef } from 'preact/hooks';
 import type { EnginesJson } from '../src/features/cost/usage-routes.ts';
+import type { TopicTablesJson } from '../src/features/tables/table-lookup.ts';
 import type { TopicJson, TopicSettingsJson } from '../src/features/topics/topic-routes.ts';
 import { call, url, useJson } from './api.ts';
 import { Field, Form, type Values } from './form.ts';
@@ -16,8 +17,10 @@ import { usePermissions } from './permissions.ts';
 import { type Edits, useEdits } from './setting-edits.ts';
 import { SETTING_GROUPS } from './setting-groups.ts';
 import { TierEditor } from './tier-editor.ts';
-import { type AlterProps, type Changed, change, plainText, WITH_WARNINGS, warningsOf } from './topic-change.ts';
+import { type Alterable, type Changed, change, plainText, WITH_WARNINGS, warningsOf } from './topic-change.ts';
 import { DeleteTopic } from './topic-delete.ts';
+
+export type AlterProps = Alterable<TopicJson & TopicTablesJson>;
 
 interface Setting {
   /** For example `retention.ms`. */

@@ -8,8 +8,8 @@ import { card, link, note, table, type View } from './layout.ts';
 import { useMay } from './permissions.ts';
 import { TableDetails } from './table.ts';
 import { stateBadge } from './tables.ts';
-import { type AlterProps, alter } from './topic-change.ts';
-import { useTableStores, writesTable } from './topic-settings.ts';
+import { alter } from './topic-change.ts';
+import { type AlterProps, useTableStores, writesTable } from './topic-settings.ts';
 
 export function TopicTable({ topic, altered }: AlterProps): View {
   const others = topic.tables?.filter(({ state }) => state !== 'active') ?? [];

@@ -83,7 +83,7 @@ export function brokenConnections(requests: number): CallFault[] {
 /** A fault that follows a pause, in which another node writes. */
 interface Interruption extends CallFault {
   readonly pauseAt: 'beforeRequest' | 'beforeReply';
-  /** The pause lasts until the caller has given up. A late request never arrives, and no other node writes meanwhile. */
+  /** The pause lasts until the caller has given up. A late request is then lost, and has no rival. */
   readonly late?: 'request' | 'reply';
   /** The client's other connections break during the pause, and with them a transaction that it began there. */
   readonly breaksOthers: boolean;
