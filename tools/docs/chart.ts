@@ -9,10 +9,6 @@ const COLUMNS = [
   ['kafka', 'cluster'],
   ['mqtt', 'amqp', 'rocketmq'],
 ];
-/** What a group's bars would hide, printed below them. */
-const NOTES: Readonly<Record<string, string>> = {
-  cluster: "Both cores are busy here. With idle cores, RobustMQ's median latency is higher than Kafka's.",
-};
 const COLUMN_WIDTH = 540;
 const NAME_WIDTH = 180;
 const BAR_WIDTH = 130;
@@ -31,10 +27,6 @@ export function chartOf(results: Results): string {
       for (const figure of figuresOf(results, group).filter(({ unit }) => !unit.startsWith('CPU'))) {
         parts.push(...barsOf(figure, x, y + GAP + LINE));
         y += GAP + (1 + figure.sides.length) * LINE;
-      }
-      if (group in NOTES) {
-        y += GAP + LINE;
-        parts.push(text(x, y, NOTES[group]));
       }
     }
     height = Math.max(height, y + 2 * LINE);

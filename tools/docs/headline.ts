@@ -1,5 +1,4 @@
 /** The README's table of figures. It has no numbers of its own, so it cannot differ from the benchmarks page. */
-import { readFileSync } from 'node:fs';
 import type { Results } from '../../bench/figures/results.ts';
 import { isRate, spreadOf, valuesOf } from '../../bench/support/comparison.ts';
 
@@ -23,8 +22,7 @@ export function headlineTable(results: Results): string {
     saved('Kafka read by kcat', 'kafka-kcat', 'MB/s'),
     saved('Kafka produce latency, 1,000 records/s', 'kafka-latency', 'ms p50'),
     saved('Three nodes, batches of 16 KB', '16k', 'MB/s'),
-    saved('Three nodes, latency at 10 MB/s, busy cores', 'steady', 'ms p50'),
-    latencyWithIdleCores(),
+    saved('Three nodes, latency at 10 MB/s', 'steady', 'ms p50'),
     saved('MQTT QoS 1, one to one', 'mqtt-one', 'messages/s'),
     saved('MQTT QoS 1 latency, 1,000 messages/s', 'mqtt-latency', 'ms p50'),
     saved('Memory with 10,000 MQTT clients', 'mqtt-crowd', 'MB resident'),
@@ -33,15 +31,6 @@ export function headlineTable(results: Results): string {
   ];
   const head = ['Workload', 'Unit', 'RobustMQ', 'Other', 'Other broker'];
   return [head, head.map(() => '---'), ...rows.map(cellsOf)].map((cells) => `| ${cells.join(' | ')} |\n`).join('');
-}
-
-/** This run needs a faster machine than the saved results come from, so only the benchmarks page records it. */
-function latencyWithIdleCores(): Row {
-  const page = readFileSync(new URL('../../docs/reference/benchmarks.md', import.meta.url), 'utf8');
-  const found = /with idle cores \| RobustMQ \| (.+?) \|.*\n.*\n\| On a disk, ms p50 \| (\S+) \| (\S+) \|/.exec(page);
-  if (found === null) throw new Error('docs/reference/benchmarks.md has no table of the latency with idle cores');
-  const [, peer, ours, theirs] = found;
-  return { label: 'The same on a faster machine, with idle cores', unit: 'ms p50', ours, theirs, peer };
 }
 
 function cellsOf({ label, unit, ours, theirs, peer }: Row): string[] {
