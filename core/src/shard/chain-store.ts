@@ -12,6 +12,7 @@ import {
 import { notOwner } from '../membership/errors.ts';
 import { OWNERS, type OwnerRow, ownerCodec, shardName } from '../membership/rows.ts';
 import type { Meta, MetaMutation } from '../meta/port.ts';
+import { inCommits, type Put } from '../meta/put-all.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { Backoff } from '../runtime/async/backoff.ts';
 import { sleep } from '../runtime/async/sleep.ts';
@@ -187,6 +188,19 @@ export class ChainStore {
     return this.#joinable.result;
   }
 
+  /** Writes any number of rows outside the chain, in guarded commits. @throws as {@link commit} */
+  async putAll(rows: readonly Put[]): Promise<void> {
+    for await (const otherPuts of inCommits(rows, this.#guards.length)) await this.commit({ otherPuts });
+  }
+
+  get #guards(): NonNullable<MetaMutation['guards']> {
+    return [
+      { key: headKey(this.#topicId, this.#shard), revision: this.#headRevision },
+      { key: liveKey(this.#topicId), revision: this.#liveRevision },
+      ...(this.#cluster === undefined ? [] : [{ key: this.#ownerKey, revision: this.#ownerRevision }]),
+    ];
+  }
+
   #inOrder(send: () => Promise<void>): Promise<void> {
     const result = this.#last.then(send);
     this.#last = result.catch(() => {});
@@ -218,11 +232,7 @@ export class ChainStore {
     const isManual = change.owner === undefined ? this.#isOwnerManual : change.isManual;
     const mutation: MetaMutation = {
       id: this.#random.uuid(),
-      guards: [
-        { key, revision: this.#headRevision },
-        { key: liveKey(this.#topicId), revision: this.#liveRevision },
-        ...(this.#cluster === undefined ? [] : [{ key: this.#ownerKey, revision: this.#ownerRevision }]),
-      ],
+      guards: this.#guards,
       puts: [
         ...(change.head === undefined && change.owner === undefined ? [] : [{ key, value: headCodec.encode(head) }]),
         ...(writesOwnerRow

@@ -3,14 +3,11 @@ import type { Topic } from '../../adapter.ts';
 import { type KnownRetention, knownRetentions, readKeep } from '../../chain/backed-up.ts';
 import { firstAppendAt, type SegmentRow } from '../../chain/chain.ts';
 import { readReferences, referencePut } from '../../chain/references.ts';
-import { inCommits, type Put } from '../../meta/put-all.ts';
+import type { Put } from '../../meta/put-all.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import type { ShardEnvironment } from '../environment.ts';
 import type { LogView } from '../log-view.ts';
 import { rowsPastRetention } from './pinned.ts';
-
-/** Those of `ChainStore`'s commits. */
-const GUARDS = 3;
 
 /**
  * Call it before the rows leave the chain. Those that expire under the retention that a backup knows are not kept.
@@ -28,7 +25,7 @@ export async function keepInLog(
   const withShards = new Map(rows.map((row) => [row, index]));
   const puts = await keptRows(environment, topic, withShards, environment.clock.wall(), expiredTo);
   // guarded, so that a former owner cannot renew what its successor has kept
-  for await (const otherPuts of inCommits(puts, GUARDS)) await log.store.commit({ otherPuts });
+  await log.store.putAll(puts);
 }
 
 /** Backups copy a compacted topic, so the results of its passes are not kept in turn. */
