@@ -2,6 +2,8 @@
 type Units = readonly (readonly [name: string, size: number])[];
 
 const SIZES: Units = ['TiB', 'GiB', 'MiB', 'KiB', 'B'].map((name, at) => [name, 1024 ** (4 - at)]);
+const DECIMAL_SIZES: Units = Object.entries({ TB: 1e12, GB: 1e9, MB: 1e6, kB: 1e3 });
+const ALL_SIZES: Units = [...SIZES, ...DECIMAL_SIZES].sort(([, a], [, b]) => b - a);
 const TIMES: Units = Object.entries({ d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 });
 const UNKNOWN = '–';
 
@@ -35,7 +37,7 @@ export function time(ms: OptionalNumber): string {
 /** Formats a value exactly, in the syntax of settings. */
 export function exact(unit: 'ms' | 'bytes', value: number): string {
   if (value === -1 || value === Number.MAX_SAFE_INTEGER) return unit === 'ms' ? 'never' : 'unlimited';
-  const [name, per] = (unit === 'ms' ? TIMES : SIZES).find(([, one]) => value > 0 && value % one === 0) ?? ['', 1];
+  const [name, per] = (unit === 'ms' ? TIMES : ALL_SIZES).find(([, one]) => value > 0 && value % one === 0) ?? ['', 1];
   return `${value / per}${name}`;
 }
 

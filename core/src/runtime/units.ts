@@ -120,6 +120,6 @@ function formatDuration(value: number): string {
 }
 
 function formatSize(value: number): string {
-  const [name, factor] = SIZES.find(([, size]) => value % size === 0) ?? ['B', 1];
+  const [name, factor] = SIZES.toSorted(([, a], [, b]) => b - a).find(([, size]) => value % size === 0) ?? ['B', 1];
   return `${value / factor}${name}`;
 }

@@ -41,6 +41,10 @@ test.each([
   ['bytes', '1e9'],
 ] as const)('%s: %j is invalid', (unit, text) => expect(parseUnit(unit, text)).toBeUndefined());
 
+test.each(['10GB', '2TB', '125MiB', '1000KiB', '7B'])('%s is formatted as it was written', (text) =>
+  expect(formatUnit('bytes', parseUnit('bytes', text))).toBe(text),
+);
+
 test('a formatted value parses back to the same number', () => {
   fc.assert(
     fc.property(fc.constantFrom('ms' as const, 'bytes' as const), fc.nat({ max: 2 ** 45 }), (unit, value) => {
