@@ -21,14 +21,13 @@ export function url(path: readonly string[], query: Query = {}): string {
 export class NodeError extends Error {
   /** The message without the hint. */
   readonly reason: string;
-  /** The request is invalid or not allowed, so repeating it does not help. */
-  readonly isRefusal: boolean;
+  readonly status: number;
 
   constructor(status: number, { code, message, hint }: ErrorBody) {
     super([message, hint].filter(Boolean).join('. '));
     this.name = code;
     this.reason = message;
-    this.isRefusal = [400, 401, 403, 404, 409].includes(status);
+    this.status = status;
   }
 }
 

@@ -12,7 +12,7 @@ import { BILLED_GB, count, duration, money, size } from './format.ts';
 import { card, EngineName, note, pager, row, table, useEngineColor, type View, whenLoaded } from './layout.ts';
 import { useMay } from './permissions.ts';
 import { StorageTotals, TopicStorage } from './storage.ts';
-import { alter } from './topic-change.ts';
+import { change, warningsOf } from './topic-change.ts';
 import type { AlterProps } from './topic-settings.ts';
 
 const SHARDS_PER_PAGE = 16;
@@ -94,8 +94,10 @@ type MovesProps = AlterProps & Engines & { readonly layout: LayoutJson; readonly
 
 function Moves({ topic, altered, engines, layout, mayAlter }: MovesProps): View {
   const submit = async ({ engine }: Values): Promise<string> => {
-    const warnings = await alter({ topic, altered }, { engine });
-    return warnings === undefined ? 'Nothing was changed.' : `New records go to ${engine}.${warnings}`;
+    const changed = await change(topic, { engine });
+    if (changed === undefined) return 'Nothing was changed.';
+    altered();
+    return `New records go to ${engine}.${warningsOf(changed)}`;
   };
   const field = h(Field, {
     label: 'Engine',

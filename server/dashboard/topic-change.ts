@@ -4,23 +4,11 @@ import type { EffectsJson } from '../src/features/undo/effects.ts';
 import { call, NodeError, type Query, url } from './api.ts';
 import { CODE_SPAN } from './layout.ts';
 
-export interface Alterable<Topic = TopicJson> {
-  readonly topic: Topic;
-  altered(): void;
-}
-
 export interface Changed extends TopicJson {
   readonly warnings?: readonly string[];
 }
 
 export const WITH_WARNINGS: Query = { warnings: 'true' };
-
-/** @returns the warnings as text, or `undefined` if the user declines */
-export async function alter({ topic, altered }: Alterable, settings: object): Promise<string | undefined> {
-  const changed = await change(topic, settings);
-  if (changed !== undefined) altered();
-  return changed && warningsOf(changed);
-}
 
 /** @returns `undefined` if the user declines */
 export async function change(topic: TopicJson, settings: object): Promise<Changed | undefined> {
@@ -51,9 +39,9 @@ async function risksOf({ name, shardCount }: TopicJson, settings: object): Promi
   const growth = `The topic grows from ${shardCount} to ${shards} shards, and cannot shrink again. Keys then go to other shards.`;
   const losses = await call<EffectsJson>('POST', url(['topics', name, 'effects']), { settings }).then(
     ({ backup, lines }) => (backup === undefined ? [] : lines),
-    // the change itself reports what the node refuses
+    // the change itself reports an invalid setting
     (error: Error) =>
-      error instanceof NodeError && error.isRefusal
+      error instanceof NodeError && error.status === 400
         ? []
         : [`Could not tell whether this deletes records: ${error.message}`],
   );

@@ -17,10 +17,13 @@ import { usePermissions } from './permissions.ts';
 import { type Edits, useEdits } from './setting-edits.ts';
 import { SETTING_GROUPS } from './setting-groups.ts';
 import { TierEditor } from './tier-editor.ts';
-import { type Alterable, type Changed, change, plainText, WITH_WARNINGS, warningsOf } from './topic-change.ts';
+import { type Changed, change, plainText, WITH_WARNINGS, warningsOf } from './topic-change.ts';
 import { DeleteTopic } from './topic-delete.ts';
 
-export type AlterProps = Alterable<TopicJson & TopicTablesJson>;
+export interface AlterProps {
+  readonly topic: TopicJson & TopicTablesJson;
+  altered(): void;
+}
 
 interface Setting {
   /** For example `retention.ms`. */

@@ -8,7 +8,7 @@ import { card, link, note, table, type View } from './layout.ts';
 import { useMay } from './permissions.ts';
 import { TableDetails } from './table.ts';
 import { stateBadge } from './tables.ts';
-import { alter } from './topic-change.ts';
+import { change } from './topic-change.ts';
 import { type AlterProps, useTableStores, writesTable } from './topic-settings.ts';
 
 export function TopicTable({ topic, altered }: AlterProps): View {
@@ -34,7 +34,7 @@ function EnableCard({ topic, altered }: AlterProps): View {
   const may = useMay('topic', topic.name);
   const options = useTableStores();
   const submit = async ({ to }: Values): Promise<string> => {
-    await alter({ topic, altered }, { table: { to } });
+    if (await change(topic, { table: { to } })) altered();
     return '';
   };
   const help = "The node's table directory, or an engine instance on an object store";

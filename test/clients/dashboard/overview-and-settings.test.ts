@@ -200,21 +200,31 @@ test('a tier that the retention keeps empty gets a warning, in a new topic and a
   await expectText(/Saved\. Warning: .*move to cold after 30d, but the retention deletes them after 1d/);
 });
 
-test('the form asks before it adds shards, and when it cannot tell what a change deletes', async () => {
-  const questions = answerDialogs('dismiss');
-  await node.api('topics', { name: 'asked' });
-  await page.route(/topics\/asked\/effects/, (route) =>
-    route.fulfill({ status: 503, json: { code: 'TIMEOUT', message: 'late' } }),
-  );
-  await open('topics/asked/settings');
-  await field('Shards').fill('6');
-  await field('Keep records for').fill('1s');
-  await press('Save');
-  await expectText(/Nothing was changed/);
-  expect(questions).toEqual([
-    expect.stringMatching(/Could not tell whether this deletes records: late\n.*from 1 to 6 shards/),
-  ]);
-  expect((await node.api('topics/asked')).shardCount).toBe(1);
+test.each([503, 403, 409])(
+  'the form asks before it adds shards, and when the effects get status %i',
+  async (status) => {
+    const name = `asked-${status}`;
+    const questions = answerDialogs('dismiss');
+    await node.api('topics', { name });
+    await page.route(/topics\/asked-\d+\/effects/, (route) =>
+      route.fulfill({ status, json: { code: 'TIMEOUT', message: 'late' } }),
+    );
+    await open(`topics/${name}/settings`);
+    await field('Shards').fill('6');
+    await field('Keep records for').fill('1s');
+    await press('Save');
+    await expectText(/Nothing was changed/);
+    expect(questions).toEqual([
+      expect.stringMatching(/Could not tell whether this deletes records: late\n.*from 1 to 6 shards/),
+    ]);
+    expect((await node.api(`topics/${name}`)).shardCount).toBe(1);
+  },
+);
+
+test('a size is shown in the largest unit that is exact', async () => {
+  await node.api('topics', { name: 'decimal', settings: { retention: { bytes: '10GB' } } });
+  await open('topics/decimal/settings');
+  await expect.poll(() => page.locator('[name="retention.bytes"]').inputValue()).toBe('10GB');
 });
 
 test('a duration or a size without a unit is refused, in a field and in a tier', async () => {
