@@ -19,6 +19,7 @@ import { objectSchema } from '../../admin/object-schema.ts';
 import { type ByName, documented } from '../../admin/openapi.ts';
 import { GROUPS } from '../../admin/paths.ts';
 import { compareText, PAGE_QUERY, type PageQuery, pageRequest, sortedPage } from '../../admin/sorted-page.ts';
+import { retryWhileMoving } from '../../admin/while-moving.ts';
 import { offsetOf, resetTarget } from '../records/reset-target.ts';
 import { findTopic } from '../topics/topic-routes.ts';
 import { ClusterGroups } from './cluster-groups.ts';
@@ -159,7 +160,7 @@ export function groupRoutes(app: FastifyInstance, context: GroupContext): void {
       const { name } = request.params;
       const { body } = request;
       allow(request, 'describe', topicReadAs(context.storage(), body.topic)?.name ?? body.topic);
-      const positions = await planReset(context, name, body);
+      const positions = await retryWhileMoving(context.clock, () => planReset(context, name, body));
       if (body.validateOnly !== true)
         await context.groups().reset(
           name,

@@ -9,7 +9,7 @@ import {
   Queues,
   type Settlement,
 } from '@robustmq/broker-common';
-import { retentionWarningsOf, retryUntil, unknownQueue } from '@robustmq/broker-common/internal';
+import { retentionWarningsOf, unknownQueue } from '@robustmq/broker-common/internal';
 import { type JsonSchema, Pace, type Shard, systemRandom } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
@@ -18,6 +18,7 @@ import { invalidRequest } from '../../admin/errors.ts';
 import { type ByName, documented } from '../../admin/openapi.ts';
 import { QUEUES } from '../../admin/paths.ts';
 import { clientGoneSignal } from '../../admin/response-stream.ts';
+import { retryWhileMoving } from '../../admin/while-moving.ts';
 import type { NodeFeature } from '../../node/node-parts.ts';
 import { type RecordJson, toJson } from '../records/record-json.ts';
 import { offsetOf, resetTarget } from '../records/reset-target.ts';
@@ -35,7 +36,6 @@ const RECEIVE_BYTES = 4 * 1024 * 1024;
  * deliveries.
  */
 const SETTLE_CONCURRENCY = 32;
-const COORDINATOR_WAIT_MS = 5000;
 
 const object = (properties: Record<string, JsonSchema>, ...required: string[]): JsonSchema => ({
   type: 'object',
@@ -110,11 +110,8 @@ export const feature: NodeFeature = (app, context, parts) => {
 
 /** Queue routes for operators and for HTTP-only clients. Access rules treat a queue as a group. */
 function queueRoutes(app: FastifyInstance, context: AdminContext): void {
-  /** Repeats an idempotent call while the coordinator or a shard moves or loads, as for a cluster's first queue. */
   const retried = <T>(call: (queues: Queues) => Promise<T>): Promise<T> =>
-    retryUntil(context.clock, context.clock.monotonic() + COORDINATOR_WAIT_MS, () =>
-      call(context.services.get(Queues)),
-    );
+    retryWhileMoving(context.clock, () => call(context.services.get(Queues)));
 
   app.get(
     QUEUES,

@@ -1,5 +1,5 @@
-import { encodeBatch } from '@robustmq/core';
-import { expect, test } from 'vitest';
+import { encodeBatch, StorageError } from '@robustmq/core';
+import { expect, test, vi } from 'vitest';
 import { FakeGroups } from '../../support/fake-groups.ts';
 import { type CommandResult, command, urlOf, withNode } from '../../support/node-fixture.ts';
 
@@ -96,6 +96,18 @@ test('group reset sets the offsets of a group without members to an offset or a 
       /^USAGE: group reset needs --topic TOPIC/,
     );
     expect(positions()?.[0]?.offset).toBe(10);
+  }));
+
+test('group reset waits for a shard that moves', () =>
+  withGroups(async ({ groups, node, run }) => {
+    groups.add('g', [{ topic: 'orders', shard: 0, offset: 4 }]);
+    const moving = node.storage.shard(node.storage.topic('orders'), 1);
+    vi.spyOn(moving, 'offsets').mockRejectedValueOnce(new StorageError('NODE_DOWN', 'node 2 is down'));
+    expect(await run('group', 'reset', 'g', '--topic', 'orders', '--to', 'latest')).toMatchObject({
+      code: 0,
+      error: '',
+    });
+    expect(groups.all.get('g')?.positions.map(({ offset }) => offset)).toEqual([10, 0]);
   }));
 
 test('a group with members can be neither reset nor deleted', () =>
