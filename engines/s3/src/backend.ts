@@ -64,7 +64,7 @@ const HINTS: Hints = {
   'not-found': 'The object was deleted externally: restore it from a version or a copy of the bucket',
   exists: 'Another writer uses the same names: give each cluster its own bucket or prefix',
   truncated: 'The object was modified externally: restore it from a version or a copy of the bucket',
-  unreachable: 'Check the endpoint setting, the network, and that the store is running',
+  unreachable: 'Check the endpoint setting (also http or https), the network, and that the store is running',
   // a web server that answers everything with 200 is indistinguishable from a store that fails after sending its status
   server: "Check the store's own log. If it never worked, check that the endpoint setting names an S3 store",
   denied:
@@ -72,7 +72,7 @@ const HINTS: Hints = {
   frozen:
     'The object is in GLACIER, DEEP_ARCHIVE or an archive tier: restore it (aws s3api restore-object), copy it back to a class with immediate access, and exclude this prefix from the lifecycle rule that moved it',
   credentials:
-    'Set accessKeyId and secretAccessKey, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or a profile, to credentials that the store accepts',
+    'Set accessKeyId and secretAccessKey, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or a profile, to credentials that the store accepts. Only temporary ones have a sessionToken',
   expired: 'Renew the credentials; those of a profile or a role are reloaded automatically',
   'wrong-region': 'The bucket is in another region: correct the region setting',
 };

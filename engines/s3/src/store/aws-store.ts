@@ -282,20 +282,23 @@ class AwsStore implements S3Store {
     options: CallOptions & { readonly timeoutMs?: number },
     command: S3.$Command<Input, Output, S3.S3ClientResolvedConfig, S3.ServiceInputTypes, S3.ServiceOutputTypes>,
   ): Promise<Output> {
-    return this.#call(what, options, (abortSignal) => this.#client.send(command, { abortSignal }));
+    const { PutObjectCommand, UploadPartCommand, CreateBucketCommand } = this.#sdk;
+    const isPut = [PutObjectCommand, UploadPartCommand, CreateBucketCommand].some((type) => command instanceof type);
+    return this.#call(what, options, (abortSignal) => this.#client.send(command, { abortSignal }), isPut);
   }
 
   #call<T>(
     what: string,
     { signal, timeoutMs = this.#settings.requestTimeoutMs }: CallOptions & { readonly timeoutMs?: number },
     run: (abortSignal: AbortSignal) => Promise<T>,
+    isPut = false,
   ): Promise<T> {
     return withDeadline(this.#clock, timeoutMs, { what, signal }, async (abortSignal) => {
       try {
         return await run(abortSignal);
       } catch (error) {
         if (error instanceof StoreError) throw error;
-        throw storeError(failureOf(error), what);
+        throw storeError(failureOf(error), what, isPut);
       }
     });
   }

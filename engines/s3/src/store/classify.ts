@@ -127,11 +127,11 @@ const NOT_APPLIED: ReadonlySet<StoreErrorKind> = new Set([
   'wrong-range',
 ]);
 
-export function storeError(failure: Failure, what: string): StoreError {
+export function storeError(failure: Failure, what: string, isPut = false): StoreError {
   const { code, status, message, cause } = failure;
   const kind = errorKindOf(code, status);
   // only a server that is not S3 answers a PUT with a bare 404
-  const trouble = kind === 'not-found' && what.startsWith('PUT ') && !(code && BY_CODE[code]) ? 'refused' : kind;
+  const trouble = kind === 'not-found' && isPut && !(code && BY_CODE[code]) ? 'refused' : kind;
   return new StoreError(trouble, `${what}: ${message === '' ? (code ?? `status ${status}`) : message}`, {
     mayBeApplied: !NOT_APPLIED.has(trouble) && !wasNeverSent(code),
     code,

@@ -307,7 +307,7 @@ class MinioStore implements S3Store {
         if (error instanceof StoreError) throw error;
         // the library wraps errors from the credentials provider
         if (error instanceof Error && error.cause instanceof StoreError) throw error.cause;
-        throw storeError(failureOf(error, exchange.status), what);
+        throw storeError(failureOf(error, exchange.status), what, request.method === 'PUT');
       }
     });
   }
