@@ -8,6 +8,8 @@ interface Deadlines {
   announce?(limitMs: number | null): void;
 }
 
+export const DEFAULT_TIMEOUT_MS = 20_000;
+
 export const deadlines: Deadlines = { scale: 1 };
 
 /** Settles like `work`, or rejects with an {@link Inconclusive} after `ms`, multiplied by `scale`. */

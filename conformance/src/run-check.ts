@@ -10,14 +10,12 @@ import {
   NotTested,
   type ShardHarness,
 } from './check.ts';
-import { deadlines, withDeadline } from './deadline.ts';
+import { DEFAULT_TIMEOUT_MS, deadlines, withDeadline } from './deadline.ts';
 import { gotNoAnswer, type ServiceWatch } from './inconclusive.ts';
 import { IngestedLog } from './ingested-log.ts';
 import { commandFor, rerunCommand } from './run-again.ts';
 import { SegmentLog } from './segment-log.ts';
 import { shardLog } from './shard-log.ts';
-
-const DEFAULT_TIMEOUT_MS = 20_000;
 
 /** What a check runs on: an engine alone, or a shard on top of it. */
 export type Stage =

@@ -9,7 +9,7 @@ import type { Begin, Outcome, SerializedFailure, ToChild } from './child-message
 import { reportLeakedResources } from './leaked-resources.ts';
 import { stageOf, type Task } from './stages.ts';
 import { messageOf } from './verdict.ts';
-import { announceLimits } from './watchdog.ts';
+import { announceLimits, loadInTime } from './watchdog.ts';
 
 const EXIT_GRACE_MS = 2500;
 
@@ -27,7 +27,7 @@ process.once('disconnect', () => {
 
 async function begin(run: Begin): Promise<void> {
   // the parent has already validated the module's export
-  const { default: definition } = (await import(run.url)) as { readonly default: EngineDefinition };
+  const { default: definition } = await loadInTime<{ default: EngineDefinition }>(() => import(run.url), run.timeoutMs);
   runContext = { ...run, definition };
 }
 

@@ -1,5 +1,6 @@
 /** The command line: what `npx --no-install robust-conformance` runs. */
 import { describeError, RobustError } from '@robustmq/core';
+import { Inconclusive } from '../check.ts';
 import { storeChecksOf } from '../promises.ts';
 import { parseArguments, USAGE, UsageError } from './arguments.ts';
 import { formatCard } from './card.ts';
@@ -12,6 +13,7 @@ import type { RunRecord } from './run-record.ts';
 import { loadSubject } from './subject.ts';
 import type { Terminal } from './terminal.ts';
 import { judge, outcomeOf, type Verdict } from './verdict.ts';
+import { loadInTime } from './watchdog.ts';
 
 /** @returns the exit code */
 export async function command(words: readonly string[], terminal: Terminal, record?: RunRecord): Promise<number> {
@@ -21,7 +23,9 @@ export async function command(words: readonly string[], terminal: Terminal, reco
     const text = error instanceof UsageError ? `${error.message}\n\n${USAGE}` : `${textOf(error)}\n`;
     terminal.stderr.write(`robust-conformance: ${text}`);
     if (error instanceof EngineExitedProcessError && record) terminal.stderr.write(`${record.describe()}\n`);
-    return error instanceof EngineBlockedError ? EXIT_CODES['could not tell'] : EXIT_ERROR;
+    return error instanceof EngineBlockedError || error instanceof Inconclusive
+      ? EXIT_CODES['could not tell']
+      : EXIT_ERROR;
   }
 }
 
@@ -31,7 +35,7 @@ async function run(words: readonly string[], { cwd, stdout, stderr }: Terminal, 
     stdout.write(given === 'help' ? USAGE : `${suiteVersion()}\n`);
     return 0;
   }
-  const subject = await loadSubject(given.module, { cwd, ...given });
+  const subject = await loadInTime(() => loadSubject(given.module, { cwd, ...given }), given.timeoutMs);
   const only = given.store ? storeChecksOf(subject.definition).map(({ id }) => id) : given.only;
   if (only?.length === 0)
     throw new UsageError('--store needs an engine made by defineKeyValueEngine or defineObjectEngine');
@@ -72,6 +76,6 @@ function formatJson(proof: Proof, verdict: Verdict): string {
 
 function textOf(error: unknown): string {
   if (error instanceof RobustError) return describeError(error);
-  if (error instanceof EngineExitedProcessError) return error.message;
+  if (error instanceof EngineExitedProcessError || error instanceof Inconclusive) return error.message;
   return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }

@@ -1,7 +1,7 @@
 /** Ends a child process whose engine blocks the event loop, since the child's own time limits cannot fire then. */
 import type { ChildProcess } from 'node:child_process';
 import { systemClock, type Timer } from '@robustmq/core';
-import { deadlines } from '../deadline.ts';
+import { DEFAULT_TIMEOUT_MS, deadlines, withDeadline } from '../deadline.ts';
 
 /** Lets a child report that a check has timed out, also after both processes were suspended. */
 const GRACE_MS = 5000;
@@ -19,6 +19,18 @@ export function isLimit(message: unknown): message is Limit {
 export async function announceLimits(): Promise<void> {
   if (process.features.inspector && (await import('node:inspector')).url() !== undefined) return;
   deadlines.announce = (limitMs) => process.connected && process.send?.({ limitMs });
+}
+
+/** A short `--timeout` is meant for checks, and leaves a large driver its time to load. */
+export async function loadInTime<T>(load: () => Promise<T>, timeoutMs = 0): Promise<T> {
+  const limitMs = Math.max(timeoutMs, DEFAULT_TIMEOUT_MS);
+  deadlines.announce?.(limitMs);
+  try {
+    const late = `the engine did not load within ${limitMs} ms. Could not tell: connect in open(), not at the top of the module, or raise --timeout.`;
+    return await withDeadline(load(), limitMs, () => late, 1);
+  } finally {
+    deadlines.announce?.(null);
+  }
 }
 
 export class Watchdog {

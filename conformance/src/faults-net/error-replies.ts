@@ -2,6 +2,7 @@ import { AssertionError } from 'node:assert';
 import { systemClock } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import { type EngineTrial, NotClaimed, NotTested } from '../check.ts';
+import { eventually } from '../stores/calls.ts';
 import type { FlakyLink, LinkFault } from './flaky-link.ts';
 
 /** A fault for one call, which may make several requests. */
@@ -143,13 +144,18 @@ function positions(requests: number): number[] {
 /** Runs calls under faults, and counts the HTTP replies that were replaced. */
 export class FaultedCalls {
   replies = 0;
-  hasFaulted = false;
   readonly #link: FlakyLink;
+  #hasFaulted = false;
   /** Limits the time that a client which retries forever spends in long outages. */
   #budgetMs = 4 * LONG_OUTAGE_MS;
 
   constructor(link: FlakyLink) {
     this.#link = link;
+  }
+
+  /** Retries only after a fault, from which some connections of a pool may still be recovering. */
+  withoutFault<T>(calls: () => Promise<T>): Promise<T> {
+    return this.#hasFaulted ? eventually('the store did not work without a fault', calls) : calls();
   }
 
   async countRequests(call: () => Promise<unknown>): Promise<number> {
@@ -160,7 +166,7 @@ export class FaultedCalls {
 
   /** @returns `undefined` if the call failed. A client may instead retry until the fault ends, and succeed. */
   async run<T>({ nth, fault, lastsMs, when }: CallFault, call: () => Promise<T>): Promise<T | undefined> {
-    this.hasFaulted = true;
+    this.#hasFaulted = true;
     const hits = this.#link.fail(nth, { ...fault, onHttp: () => void this.replies++ });
     const result = Promise.allSettled([call()]);
     if (fault.every === undefined) await result;

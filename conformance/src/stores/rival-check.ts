@@ -50,9 +50,7 @@ export async function contestCalls(setup: Setup): Promise<void> {
       await store.read(neighbor); // reconnects, so that a handshake does not count as a request of the call
       return contest;
     };
-    const requests = await eventually('the store did not work without a fault', async () =>
-      calls.countRequests((await prepare()).call),
-    );
+    const requests = await calls.withoutFault(async () => calls.countRequests((await prepare()).call));
     for (const { pauseAt, late, breaksOthers, ...fault } of interruptions(requests)) {
       if (late && !withLate.includes(late)) continue;
       const { when } = fault;

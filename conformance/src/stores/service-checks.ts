@@ -134,15 +134,13 @@ async function tryFaults(
   operation: Operation,
   faultsOf: (requests: number) => CallFault[],
 ): Promise<number> {
-  const count = async (): Promise<number> => {
+  const requests = await calls.withoutFault(async () => {
     await operation.prepare?.();
     return await calls.countRequests(async () => {
       const wrong = await operation.call('without a fault');
       assert.ok(wrong === undefined, `${wrong} without a fault`);
     });
-  };
-  // some connections of a pool may still be recovering from the previous operation's last fault
-  const requests = await (calls.hasFaulted ? eventually('the store did not work without a fault', count) : count());
+  });
   const faults = faultsOf(requests).filter((fault) => operation.wants?.(fault, requests) ?? true);
   for (const fault of faults) {
     const { when } = fault;

@@ -1,12 +1,16 @@
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
+import { systemClock } from '@robustmq/core';
 import { durable, moduleOf } from '../check.ts';
-import { all } from './calls.ts';
+import { all, CONCURRENT_CALLS } from './calls.ts';
 import type { Client } from './client.ts';
 import { killWriter } from './kill-writer.ts';
 import type { StoreCheck } from './store-check.ts';
 
 const VERSIONS = 25;
+/** A transaction that goes through a pool loses only some writes. The time limit spares a distant store. */
+const BUSY_VERSIONS = 40;
+const BUSY_MS = 3000;
 const KILLS = 3;
 
 /** Visibility, atomicity and durability, which are the same for both kinds of store. */
@@ -24,6 +28,16 @@ export function writeChecks(series: string, writer: string): StoreCheck<Client>[
         for (let version = 1; version <= 5; version++) {
           await one.writeVersion(version);
           await assertVersion(other, version, `get() did not see a ${writer} that had completed${where}`);
+        }
+        const endAt = systemClock.monotonic() + BUSY_MS;
+        for (let version = 6; one !== other && version <= BUSY_VERSIONS && systemClock.monotonic() < endAt; version++) {
+          await whileReading(one, () => one.writeVersion(version));
+          const advice = 'Send all statements of a transaction on one connection, not through the pool';
+          await assertVersion(
+            other,
+            version,
+            `get() did not see a ${writer} that had completed among reads. ${advice}`,
+          );
         }
         await one.deleteVersion();
         await assertVersion(other, 0, `get() returned data that had been deleted${where}`);
@@ -111,6 +125,17 @@ export function writeChecks(series: string, writer: string): StoreCheck<Client>[
       },
     },
   ];
+}
+
+/** Keeps a pool busy, so that each request of the write gets another connection unless the store holds on to one. */
+async function whileReading(store: Client, write: () => Promise<void>): Promise<void> {
+  const item = store.fit({ name: 'missing', parts: 1, partBytes: 100 });
+  let isWriting = true;
+  const read = async (): Promise<void> => {
+    for (; isWriting; await setImmediate()) await store.has(item);
+  };
+  const reads = Array.from({ length: CONCURRENT_CALLS }, read);
+  await all([...reads, write().finally(() => (isWriting = false))]);
 }
 
 async function assertVersion(store: Client, expected: number, message: string): Promise<void> {

@@ -216,6 +216,16 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     expect(readdirSync(scratch).filter((name) => name.startsWith('robust'))).toEqual([]);
   });
 
+  it.concurrent.for([
+    ['Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);', /the event loop was blocked .* loaded/],
+    ['await new Promise(() => {});', /the engine did not load within 20000 ms/],
+  ])('exits with 3 when the module starts with %s', { timeout: 120_000 }, async ([source, reason], { expect }) => {
+    await using folder = await emptyFolder();
+    await folder.write('engine.mjs', source);
+    const { code, stderr } = await runNode([BIN, './engine.mjs'], { cwd: folder.dir });
+    expect([code, stderr]).toEqual([3, expect.stringMatching(reason)]);
+  });
+
   it.each(['1', '2'])('exits with 3 when the engine blocks the event loop, with --jobs %s', async (jobs) => {
     await using folder = await emptyFolder();
     await folder.write(

@@ -76,10 +76,10 @@ describe('a check that gets no answer', { timeout: 60_000 }, () => {
   });
 
   it.each([
-    ['refuses connections', 3],
-    ['closes each connection', 3],
-    ['is up, but speaks another protocol', 1],
-  ])('ends on a service that %s with exit code %i', async (how, expected) => {
+    ['refuses connections', 'is down'],
+    ['closes each connection', 'is down'],
+    ['is up, but speaks another protocol', 'can neither read nor write'],
+  ])('could not tell on a service that %s', async (how, reason) => {
     const server = createServer((socket) => {
       socket.on('error', () => {}).on('data', () => socket.end('what?\n'));
       if (how === 'closes each connection') socket.end();
@@ -89,8 +89,19 @@ describe('a check that gets no answer', { timeout: 60_000 }, () => {
     const service = `127.0.0.1:${server.address().port}`;
     if (how === 'refuses connections') server.close();
     const { code, stdout } = await run(REMOTE, '--config', 'service.json', '--service', service, '--only', 'KV-001');
-    expect(stdout.includes(`the service at ${service} is down`)).toBe(expected === 3);
-    expect(code).toBe(expected);
+    expect([code, stdout.match(/is down|can neither read nor write/)?.[0]]).toEqual([3, reason]);
+  });
+
+  it.each([
+    ['get: denied, range: denied, batch: denied', 3],
+    ['batch: denied', 1],
+    ['get: denied', 1],
+  ])('ends on a shared store that opens, and then has { %s }, with exit code %i', async (methods, expected) => {
+    const source = `
+      const denied = () => Promise.reject(new Error('The signature does not match.'));
+      ${failsToOpen('').replace('Promise.reject()', `({ get() {}, range: () => [], batch() {}, close() {}, ${methods} })`)}`;
+    const { code, stdout } = await run(source, '--only', 'KV-010');
+    expect([code, stdout]).toEqual([expected, expect.stringContaining('The signature does not match')]);
   });
 
   it.each([

@@ -1,7 +1,7 @@
 import { openServiceWorld, runScorecard } from '@robustmq/conformance';
 import { expect, onTestFinished, test } from 'vitest';
 import httpStore, { objectService } from './http-store.ts';
-import { failsForNoReason, keyValue, objects, sessionService, slowToRecover } from './session-store.ts';
+import { failsForNoReason, keyValue, objects, pooled, sessionService, slowToRecover } from './session-store.ts';
 
 async function resultOf(engine, id: string, bug: string, { port, close }): Promise<string> {
   onTestFinished(close);
@@ -50,8 +50,18 @@ test.for(['KV-014', 'KV-023'])(
   },
 );
 
-test('KV-014 does not retry a call that fails before any fault', { timeout: 60_000 }, async () => {
-  expect(await resultOf(failsForNoReason, 'KV-014', 'is correct', await sessionService())).toMatch(/threw: busy/);
+test.for([
+  ['KV-014', 'fails batch 2'],
+  ['KV-023', 'fails batch 3'],
+])('%s does not retry a call that fails before any fault', { timeout: 60_000 }, async ([id, bug]) => {
+  expect(await resultOf(failsForNoReason, id, bug, await sessionService())).toMatch(/threw: busy/);
+});
+
+test.for([
+  ['is correct', /^passed/],
+  ['sends each statement through the pool', /get\(\) did not see a batch\(\) .* not through the pool/],
+])('KV-010 judges a pooled client that %s', async ([bug, result]) => {
+  expect(await resultOf(pooled, 'KV-010', bug, await sessionService())).toMatch(result);
 });
 
 test('OBJECT-023 passes an HTTP client that retries and ignores its signal', { timeout: 60_000 }, async () => {

@@ -141,13 +141,40 @@ export const slowToRecover = storeEngine('key-value', (config) => {
   return { ...store, ...Object.fromEntries(methods.map((method) => [method, guarded(method)])) };
 });
 
-/** Fails its second batch, before any fault has been made. */
+/** Like a SQL driver's pool, this lends the connection that was returned last. A write lasts once it is committed. */
+export const pooled = storeEngine('key-value', (config) => {
+  const all = [1, 2, 3].map(() => ({ store: openKeyValue(config), uncommitted: [] }));
+  const [idle, waiting] = [[...all], []];
+  const lend = async (work) => {
+    const connection = idle.pop() ?? (await new Promise((resolve) => waiting.push(resolve)));
+    try {
+      return await work(connection);
+    } finally {
+      (waiting.shift() ?? ((one) => idle.push(one)))(connection);
+    }
+  };
+  const statements = async (changes, run) => {
+    await run(({ uncommitted }) => uncommitted.push(...changes));
+    return await run(({ store, uncommitted }) => store.batch(uncommitted.splice(0)));
+  };
+  return {
+    get: (key) => lend(({ store }) => store.get(key)),
+    batch: (changes) =>
+      config.bug === 'is correct'
+        ? lend((held) => statements(changes, (work) => work(held)))
+        : statements(changes, lend),
+    close: () => void all.map(({ store }) => store.close()),
+  };
+});
+
+/** Fails the batch that its settings name, and no other. */
 export const failsForNoReason = storeEngine('key-value', (config) => {
   const store = openKeyValue(config);
   let batches = 0;
   return {
     ...store,
-    batch: (...args) => (++batches === 2 ? Promise.reject(new Error('busy')) : store.batch(...args)),
+    batch: (...args) =>
+      config.bug === `fails batch ${++batches}` ? Promise.reject(new Error('busy')) : store.batch(...args),
   };
 });
 
