@@ -74,5 +74,7 @@ const HINTS: Hints = {
   credentials:
     'Set accessKeyId and secretAccessKey, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or a profile, to credentials that the store accepts. Only temporary ones have a sessionToken',
   expired: 'Renew the credentials; those of a profile or a role are reloaded automatically',
+  refused:
+    'The store does not accept such requests: check that the endpoint setting names an S3 store, and that it supports the other settings',
   'wrong-region': 'The bucket is in another region: correct the region setting',
 };

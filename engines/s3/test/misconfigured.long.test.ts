@@ -54,6 +54,15 @@ describe.each(['aws', 'minio'])('with the %s client', (client) => {
     await expect.poll(() => health.at(-1)?.detail, { timeout: 20_000 }).toMatch(/^STORE_MISCONFIGURED/);
   }, 30_000);
 
+  test("a web server's error page is reported in one line, with the endpoint setting", async () => {
+    const page = '<html><body><h1>405 Not Allowed</h1><hr></body></html>';
+    const { health } = await open({ client }, (_request, response) => !!response.writeHead(405).end(page));
+    await expect
+      .poll(() => health.at(-1)?.detail, { timeout: 20_000 })
+      .toMatch(/^STORE_MISCONFIGURED.*endpoint setting.*$/);
+    expect(health.at(-1).detail).not.toMatch(/hidden field/);
+  }, 30_000);
+
   test('createBucket reports no failure at the first start', async () => {
     const { health, bucket } = await open({ client, createBucket: true }, new AwsRules({ isMissing: true }).interfere);
     expect(bucket.objects.size).toBe(1);

@@ -312,8 +312,13 @@ function bodyOf(output: S3.GetObjectCommandOutput): Readable {
 function failureOf(error: unknown): Parameters<typeof storeError>[0] {
   if (!(error instanceof Error)) return { message: String(error), cause: error };
   // the library's errors carry the store's code in `name`, or a socket's code in `code`
-  const { name, message } = error;
+  const { name } = error;
   const { $metadata, code } = error as { $metadata?: { httpStatusCode?: number }; code?: unknown };
+  // for a body that it cannot parse, the library adds a line of advice for programmers
+  const isUnparsed = error.message.includes('\n  Deserialization error');
+  const message = isUnparsed
+    ? `the response has status ${$metadata?.httpStatusCode}, and a body that is not S3's`
+    : error.message;
   const generic =
     name === 'Error' || name === 'TypeError' || name === 'UnknownError' || name === '403' || name === '400';
   return {
