@@ -100,6 +100,8 @@ function Moves({ topic, altered, engines, layout, mayAlter }: MovesProps): View 
     return `New records go to ${engine}.${warningsOf(changed)}`;
   };
   const field = h(Field, {
+    // starts again when another client moves the topic
+    key: topic.settings.engine,
     label: 'Engine',
     name: 'engine',
     options: engines.map(({ instance }) => instance),

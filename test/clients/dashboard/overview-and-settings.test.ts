@@ -221,6 +221,33 @@ test.each([503, 403, 409])(
   },
 );
 
+test("the form asks before a retention deletes a table's rows", async () => {
+  const questions = answerDialogs('dismiss');
+  await node.api('topics', { name: 'history', settings: { table: { to: 'directory' } } });
+  await expect.poll(async () => (await node.api('topics/history')).tables, POLL_OPTIONS).toHaveLength(1);
+  await open('topics/history/settings');
+  await page.locator('[name="table.retention"]').fill('3d');
+  await press('Save');
+  await expectText(/Nothing was changed/);
+  expect(questions).toEqual([expect.stringContaining('This deletes any rows of the table')]);
+});
+
+test("the engine to move to follows another client's move, and a failed one is asked about", async () => {
+  const questions = answerDialogs('dismiss');
+  await node.api('topics', { name: 'moved' });
+  await open('topics/moved');
+  expect(await field('Engine').inputValue()).toBe('local');
+  await node.api('topics/moved', { settings: { engine: 'warm' } }, 'PATCH');
+  await expect.poll(() => field('Engine').inputValue(), POLL_OPTIONS).toBe('warm');
+  await page.route(/topics\/moved\/effects/, (route) =>
+    route.fulfill({ json: { changes: [], lines: [], warnings: ['engine cold has failed'] } }),
+  );
+  await field('Engine').selectOption('cold');
+  await press('Move');
+  await expectText(/Nothing was changed/);
+  expect(questions).toEqual([expect.stringContaining('engine cold has failed')]);
+});
+
 test('a size is shown in the largest unit that is exact', async () => {
   await node.api('topics', { name: 'decimal', settings: { retention: { bytes: '10GB' } } });
   await open('topics/decimal/settings');

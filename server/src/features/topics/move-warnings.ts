@@ -1,5 +1,5 @@
-import type { Topic } from '@robustmq/core';
-import { settlesWithin, storedBatchWarnings } from '@robustmq/core/internal';
+import type { Topic, TopicSettings } from '@robustmq/core';
+import { instancesOf, settlesWithin, storedBatchWarnings } from '@robustmq/core/internal';
 import type { AdminContext } from '../../admin/context.ts';
 
 const LOOKUP_MS = 2000;
@@ -13,6 +13,25 @@ export async function moveWarnings(context: AdminContext, before: Topic, after: 
   const largest = largestSegmentBytes(context, before).catch(() => undefined);
   if (!(await settlesWithin(context.clock, LOOKUP_MS, largest))) return possible;
   return storedBatchWarnings({ before, after }, limitOf, await largest);
+}
+
+/** Warns of each new engine or tier that takes no records on this node now. @param before undefined for a new topic */
+export function healthWarnings(
+  context: AdminContext,
+  before: TopicSettings | undefined,
+  after: TopicSettings,
+): string[] {
+  const { engines } = context.storage().environment;
+  const isNew = (name: string): boolean =>
+    before === undefined || (name === after.engine ? name !== before.engine : !instancesOf(before).includes(name));
+  return instancesOf(after)
+    .filter(isNew)
+    .flatMap((name) => {
+      const status = engines.get(name)?.health.status;
+      if (status !== 'failed' && status !== 'full') return [];
+      const result = name === after.engine ? 'producers cannot write' : 'no records move there';
+      return `engine ${name} ${status === 'full' ? 'is full' : 'has failed'}, so ${result} until it works again. For the cause, run: robust-server status`;
+    });
 }
 
 async function largestSegmentBytes(context: AdminContext, topic: Topic): Promise<number> {

@@ -8,6 +8,8 @@ import type { StoredCost } from '../cost/prices.ts';
 export interface TopicExtension {
   /** Throws to refuse the settings of a topic that is being created or altered. */
   check?(request: FastifyRequest, name: string, settings: TopicOverrides): Promise<void>;
+  /** What the new settings would destroy outside the log, where no snapshot has it. */
+  loss?(topic: Topic, after: TopicSettings): { readonly change: SettingChange; readonly line: string } | undefined;
   /** More fields for the topic's description. */
   describe?(topic: Topic): object | undefined;
   /** The switches that `delete` reads from the query, with their descriptions. */
@@ -22,6 +24,14 @@ export interface TopicExtension {
   stored?(topic: Topic): Readonly<Record<string, readonly StoredCost[]>>;
   /** Adds its own cost to a forecast. */
   forecast?(policy: PolicyForecast, settings: TopicSettings, load: Load): PolicyForecast;
+}
+
+/** `was` is the value that `topic alter` needs to undo the change. */
+export interface SettingChange {
+  readonly setting: string;
+  readonly was: string;
+  readonly now: string;
+  readonly wasOwn: boolean;
 }
 
 export type DeleteTopic = (options?: Parameters<InternalStorage['deleteTopic']>[1]) => Promise<object | undefined>;

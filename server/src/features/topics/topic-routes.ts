@@ -22,7 +22,7 @@ import { type ByName, documented } from '../../admin/openapi.ts';
 import { TOPIC_SETTINGS, TOPICS } from '../../admin/paths.ts';
 import { parseCount } from '../../admin/query.ts';
 import { scheduleWarnings } from '../cost/topic-forecast.ts';
-import { moveWarnings } from './move-warnings.ts';
+import { healthWarnings, moveWarnings } from './move-warnings.ts';
 import type { DeleteTopic } from './topic-extension.ts';
 
 const settings = objectSchema([], topicOverrides({ nullable: true }));
@@ -81,7 +81,7 @@ interface AlterBody {
 type WithWarnings = { Querystring: { warnings?: string } };
 const WARNINGS_QUERY = {
   warnings:
-    'If present, the response warns of archive tiers that get no records or cost more than they save. It always warns of an engine that may not hold the stored batches',
+    'If present, the response warns of new engines that have failed or are full, and of archive tiers that get no records or cost more than they save. It always warns of an engine that may not hold the stored batches',
 };
 
 export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
@@ -166,7 +166,7 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
       );
       const before = context.storage().topic(request.params.name);
       const topic = await context.storage().alterTopic(request.params.name, changes, options);
-      return describeChanged(context, topic, request.query, before && (await moveWarnings(context, before, topic)));
+      return describeChanged(context, topic, request.query, before);
     },
   );
 
@@ -212,9 +212,14 @@ async function describeChanged(
   context: AdminContext,
   topic: Topic,
   query: WithWarnings['Querystring'],
-  ofMoves: readonly string[] = [],
+  before?: Topic,
 ): Promise<object> {
-  const warnings = [...ofMoves, ...(query.warnings === undefined ? [] : await scheduleWarnings(context, topic))];
+  const warnings = before === undefined ? [] : await moveWarnings(context, before, topic);
+  if (query.warnings !== undefined)
+    warnings.push(
+      ...healthWarnings(context, before?.settings, topic.settings),
+      ...(await scheduleWarnings(context, topic)),
+    );
   return { ...describeTopic(topic), ...(warnings.length > 0 && { warnings }) };
 }
 

@@ -7,6 +7,8 @@ import { roughSize } from '../../cli/progress.ts';
 import { pluralize } from '../cost/format.ts';
 import type { QueueRow } from '../queues/queue-row.ts';
 import { NodeSnapshots } from '../snapshots/node-snapshots.ts';
+import { healthWarnings } from '../topics/move-warnings.ts';
+import type { SettingChange } from '../topics/topic-extension.ts';
 
 /** For the shards, and again for the backup. A deletion must not wait for what is down. */
 const TIMEOUT_MS = 2000;
@@ -22,15 +24,11 @@ export interface EffectsJson {
   readonly bytes?: number;
   /** Whether a snapshot can bring those records back. Absent if none go. */
   readonly backup?: 'yes' | 'partly' | 'no' | 'unknown';
-  /** Each setting that changes, with the value that `topic alter` needs to undo that. */
-  readonly changes: readonly {
-    readonly setting: string;
-    readonly was: string;
-    readonly now: string;
-    readonly wasOwn: boolean;
-  }[];
+  readonly changes: readonly SettingChange[];
   /** The same in sentences. Empty if the change destroys nothing. */
   readonly lines: readonly string[];
+  /** Engines that the change begins to use, and that take no records now. */
+  readonly warnings?: readonly string[];
 }
 
 /** The offsets of a shard up to `end` go. */
@@ -55,7 +53,7 @@ export async function effectsOf(
 ): Promise<EffectsJson> {
   const { clock } = context;
   const changes = after === undefined ? [] : changesOf(topic, after);
-  const lines = changes.map(({ setting, was, now }) => `${setting} changes from ${was} to ${now}.`);
+  const lines = changes.map(changeText);
   if (after !== undefined && changes.length === 0) return { changes, lines };
   const ended = new AbortController();
   const inTime = async <T>(work: Promise<T>): Promise<T | undefined> =>
@@ -105,6 +103,25 @@ export async function effectsOf(
   }
 }
 
+/** The effects of new settings on the log, and on what other features keep for the topic. */
+export async function changeEffects(
+  context: AdminContext,
+  topic: Topic,
+  after: TopicSettings,
+  erases: boolean,
+): Promise<EffectsJson> {
+  const inLog = await effectsOf(context, topic, after, erases);
+  const losses = context.topicExtensions.flatMap((extension) => extension.loss?.(topic, after) ?? []);
+  const warnings = healthWarnings(context, topic.settings, after);
+  return {
+    ...inLog,
+    ...(losses.length > 0 && { backup: inLog.backup === 'yes' ? 'partly' : (inLog.backup ?? 'no') }),
+    changes: [...inLog.changes, ...losses.map(({ change }) => change)],
+    lines: [...inLog.lines, ...losses.flatMap(({ change, line }) => [changeText(change), line])],
+    ...(warnings.length > 0 && { warnings }),
+  };
+}
+
 export async function purgeEffects(context: AdminContext, { resource, topics, ready }: QueueRow): Promise<EffectsJson> {
   const [topic, messages] = [context.storage().topic(topics[0] ?? ''), pluralize(ready, 'message')];
   const none = (line: string): EffectsJson => ({ records: 0, bytes: 0, changes: [], lines: [line] });
@@ -122,6 +139,10 @@ export async function keptEffects({ storage }: AdminContext, name: string): Prom
     .reduce((sum, { reference }) => sum + reference.row.bytes, 0);
   const line = `This erases ${roughSize(bytes)} of records with this name that were deleted earlier.`;
   return bytes > 0 ? { bytes, backup: 'no', changes: [], lines: [line] } : undefined;
+}
+
+function changeText({ setting, was, now }: SettingChange): string {
+  return `${setting} changes from ${was} to ${now}.`;
 }
 
 function changesOf({ settings, origins }: Topic, after: TopicSettings): EffectsJson['changes'] {

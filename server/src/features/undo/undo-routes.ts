@@ -18,7 +18,7 @@ import { NodeSnapshots } from '../snapshots/node-snapshots.ts';
 import type { TopicExtension } from '../topics/topic-extension.ts';
 import { findTopic } from '../topics/topic-routes.ts';
 import type { DeletedTopicJson } from './deleted-topics.ts';
-import { effectsOf, keptEffects } from './effects.ts';
+import { changeEffects, effectsOf, keptEffects } from './effects.ts';
 
 const NAME = { type: 'string', minLength: 1, maxLength: 249 };
 const RESTORE = objectSchema(['topic'], {
@@ -123,7 +123,9 @@ function previewRoutes(app: FastifyInstance, context: AdminContext): void {
       const options = { validateOnly: true, allowWeakerDurability: true };
       const after = settings && (await storage.alterTopic(name, withSharing(storage, name, settings), options));
       if (after === undefined && topic.internal) throw new RobustError('TOPIC_INVALID', `${name} is an internal topic`);
-      const effects = await effectsOf(context, topic, after?.settings, erase);
+      const effects = await (after
+        ? changeEffects(context, topic, after.settings, erase)
+        : effectsOf(context, topic, undefined, erase));
       return { ...effects, lines: [...effects.lines, ...(kept?.lines ?? [])] };
     },
   );

@@ -2,7 +2,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { batchOf, rowsOf } from '../../../../tables/test/parquet/harness.ts';
 import { run } from '../../support/engine-nodes.ts';
-import { withNode } from '../../support/node-fixture.ts';
+import { command, withNode } from '../../support/node-fixture.ts';
 import { tableWith } from './tables.ts';
 
 const TIMESTAMPS = [-1, 0, 1_700_000_000];
@@ -29,3 +29,19 @@ test.each(['7d', 'never'])(
       }
     }),
 );
+
+test('topic alter says when a retention deletes rows of the table', () =>
+  withNode({}, async (node) => {
+    const alter = async (flags) => {
+      const { out, error } = await command(`topic alter t ${flags}`.split(' '), { node });
+      return out + error;
+    };
+    await run(node, 'topic create t');
+    expect(await alter('--table-retention 30d --table-every 1s')).not.toContain('deletes');
+    await node.storage.shard(node.storage.topic('t'), 0).append([batchOf([{ timestamp: Date.now() }])]);
+    await tableWith(node, 1);
+    expect(await alter('--table-retention 3d --dry-run')).toMatch(/from 30d to 3d\.\nThis deletes any rows .* 3d ago/);
+    for (const flags of ['--table-retention 60d', '--table-retention never', '--table-to none --table-retention 3d'])
+      expect(await alter(flags)).not.toContain('deletes');
+    expect(await alter('--table-to directory --dry-run')).toContain('This deletes any rows');
+  }));

@@ -82,7 +82,8 @@ const topicAlter: Command = {
     const settings = settingsOf(call, topicAlter);
     if (Object.keys(settings).length === 0) throw usage(topicAlter, 'topic alter needs a setting to change');
     const mayDestroy = ['retention', 'messageTtlMs', 'cleanup'].some((key) => key in settings);
-    const effects = mayDestroy ? await askEffects(call, topicPath(call), { settings }) : undefined;
+    const found = await askEffects(call, topicPath(call), { settings });
+    const effects = mayDestroy || found?.lines.length ? found : undefined;
     const topic = await new AdminClient(call).json<TopicJson>('PATCH', `${topicPath(call)}?warnings`, {
       settings,
       allowWeakerDurability: call.flags.has('allow-weaker-durability'),
