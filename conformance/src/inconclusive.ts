@@ -11,6 +11,10 @@ const NO_ANSWER = /\b(timed out|timeout(error)?|deadline.exceeded|ETIMEDOUT|ECON
 const MAX_CAUSES = 10;
 const CONNECT_MS = 2000;
 const HANG_UP_MS = 100;
+const MAX_OPEN_TIMEOUTS = 2;
+
+/** A shared store did not open in time at the start of a check. */
+export class OpenTimedOut extends Inconclusive {}
 
 /** Whether a time limit ended the check or a connection was refused, in the suite, the engine or its driver. */
 export function gotNoAnswer(error: unknown): boolean {
@@ -38,22 +42,27 @@ function chainOf(error: unknown): Error[] {
 
 /** Watches the service of one run. */
 export class ServiceWatch {
-  readonly #address: ServiceAddress;
+  readonly #address: ServiceAddress | undefined;
   #wasDown = false;
+  #openTimeouts = 0;
 
-  constructor(address: ServiceAddress) {
+  constructor(address: ServiceAddress | undefined) {
     this.#address = address;
   }
 
   /** @returns the outage, if the service is down now */
   async outage(cause?: unknown): Promise<Inconclusive | undefined> {
+    if (cause instanceof OpenTimedOut) this.#openTimeouts++;
+    if (this.#address === undefined) return undefined;
     const { host, port } = this.#address;
     this.#wasDown = await isDown(this.#address);
     return this.#wasDown ? new Inconclusive(`the service at ${host}:${port} is down`, { cause }) : undefined;
   }
 
-  /** Like `outage`, but connects only if the service was down the last time. */
+  /** Why no check should start. It connects only if the service was down the last time. */
   async lastingOutage(): Promise<Inconclusive | undefined> {
+    if (this.#openTimeouts >= MAX_OPEN_TIMEOUTS)
+      return new Inconclusive(`not started, because open() has timed out ${MAX_OPEN_TIMEOUTS} times`);
     return this.#wasDown ? await this.outage() : undefined;
   }
 }

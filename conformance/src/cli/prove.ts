@@ -80,7 +80,7 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
     record?.finished(stage, id, result);
     onStep({ kind: 'result', stage, id, result, isInconclusive, done: ++done, of: tasks.length });
   };
-  const serviceWatch = subject.service && new ServiceWatch(subject.service.address);
+  const serviceWatch = new ServiceWatch(subject.service?.address);
   const runStage = (kind: Stage['kind'], only: readonly string[]): Promise<Scorecard> =>
     runScorecard(definition, stageOf(kind, subject), {
       seed,

@@ -7,7 +7,7 @@ import { deadlines, withDeadline } from '../deadline.ts';
 
 /** Shorter than the timeout of a check, whose message does not name the method. */
 const CALL_TIMEOUT_MS = 15_000;
-export const CONCURRENT_CALLS = 25;
+const CONCURRENT_CALLS = 25;
 const RETRY_MS = 50;
 const RECOVERY_MS = 20_000;
 

@@ -12,7 +12,7 @@ import {
   workshopOf,
 } from '../check.ts';
 import { withTempDir } from '../faults/scratch.ts';
-import { gotNoAnswer, isBug } from '../inconclusive.ts';
+import { gotNoAnswer, isBug, OpenTimedOut } from '../inconclusive.ts';
 import { succeeds } from '../items/item-ledger.ts';
 import { all } from './calls.ts';
 import type { Client } from './client.ts';
@@ -44,7 +44,8 @@ export function storeCheck<C extends Client>(check: StoreCheck<C>): Check {
           const isLockedOut = await connections.isLockedOut(error);
           await connections.dispose().catch(() => {}); // the first error is the one to report
           if (!isLockedOut) throw error;
-          const advice = 'The store can neither read nor write: check its service, credentials and other settings';
+          const advice =
+            'The store can neither read nor write: the mistake is in its credentials, its service or its own code';
           throw new Inconclusive(`${errorMessage(error).replace(/\.$/, '')}. ${advice}`, { cause: error });
         }
         await connections.dispose();
@@ -86,6 +87,7 @@ export class Connections<C extends Client> {
     } catch (error) {
       // nothing has been tested yet, and the service may be starting, stopping or refusing the login
       const isUnavailable = isFirst && this.#definition.capabilities.placement === 'cluster' && !isBug(error);
+      if (isUnavailable && error instanceof Inconclusive) throw new OpenTimedOut(error.message);
       throw isUnavailable && error instanceof Error ? Inconclusive.from(error) : error;
     }
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import { systemClock } from '@robustmq/core';
 import { durable, moduleOf } from '../check.ts';
-import { all, CONCURRENT_CALLS } from './calls.ts';
+import { all } from './calls.ts';
 import type { Client } from './client.ts';
 import { killWriter } from './kill-writer.ts';
 import type { StoreCheck } from './store-check.ts';
@@ -11,6 +11,9 @@ const VERSIONS = 25;
 /** A transaction that goes through a pool loses only some writes. The time limit spares a distant store. */
 const BUSY_VERSIONS = 40;
 const BUSY_MS = 3000;
+/** More than the connections of most pools. */
+const MAX_READERS = 64;
+const READS_PER_PAUSE = 16;
 const KILLS = 3;
 
 /** Visibility, atomicity and durability, which are the same for both kinds of store. */
@@ -20,7 +23,7 @@ export function writeChecks(series: string, writer: string): StoreCheck<Client>[
       id: `${series}-010`,
       area: 'visibility',
       promise: `show a completed ${writer} to the next read, on every node that shares the store`,
-      why: 'Recovery that reads from a cache or a replica ends a segment before its last acknowledged record.',
+      why: 'Recovery that reads from a cache or a replica ends a segment before its last acknowledged record. A transaction whose statements go through a pool hangs or stays uncommitted when the pool is busy.',
       async run(connections) {
         const [one, other] = await connections.openPair();
         const where = one === other ? '' : ' on another connection';
@@ -30,8 +33,8 @@ export function writeChecks(series: string, writer: string): StoreCheck<Client>[
           await assertVersion(other, version, `get() did not see a ${writer} that had completed${where}`);
         }
         const endAt = systemClock.monotonic() + BUSY_MS;
-        for (let version = 6; one !== other && version <= BUSY_VERSIONS && systemClock.monotonic() < endAt; version++) {
-          await whileReading(one, () => one.writeVersion(version));
+        for (let version = 6; version <= BUSY_VERSIONS && systemClock.monotonic() < endAt; version++) {
+          await whileReading(one, Math.min(2 ** (version - 5), MAX_READERS), () => one.writeVersion(version));
           const advice = 'Send all statements of a transaction on one connection, not through the pool';
           await assertVersion(
             other,
@@ -128,14 +131,17 @@ export function writeChecks(series: string, writer: string): StoreCheck<Client>[
 }
 
 /** Keeps a pool busy, so that each request of the write gets another connection unless the store holds on to one. */
-async function whileReading(store: Client, write: () => Promise<void>): Promise<void> {
+async function whileReading(store: Client, readers: number, write: () => Promise<void>): Promise<void> {
   const item = store.fit({ name: 'missing', parts: 1, partBytes: 100 });
   let isWriting = true;
   const read = async (): Promise<void> => {
-    for (; isWriting; await setImmediate()) await store.has(item);
+    for (let reads = 1; isWriting; reads++) {
+      await store.has(item);
+      // a synchronous store needs the pause, but after each read it would let a pool's queue drain
+      if (reads % READS_PER_PAUSE === 0) await setImmediate();
+    }
   };
-  const reads = Array.from({ length: CONCURRENT_CALLS }, read);
-  await all([...reads, write().finally(() => (isWriting = false))]);
+  await all([...Array.from({ length: readers }, read), write().finally(() => (isWriting = false))]);
 }
 
 async function assertVersion(store: Client, expected: number, message: string): Promise<void> {

@@ -111,6 +111,13 @@ describe('a check that gets no answer', { timeout: 60_000 }, () => {
     expect((await run(failsToOpen(error), '--only', 'KV-001')).code).toBe(expected);
   });
 
+  it('starts no further check after open() has timed out twice', async () => {
+    const source = failsToOpen('').replace('Promise.reject()', 'new Promise(() => {})');
+    const { code, stdout } = await run(source, '--only', 'KV-001,KV-002,KV-003');
+    const late = 'open() did not end';
+    expect([code, stdout.match(/open\(\) did not end|not started/g)]).toEqual([3, [late, late, 'not started']]);
+  });
+
   it('starts no further check while the service stays down', async () => {
     const server = createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');

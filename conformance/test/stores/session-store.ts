@@ -143,7 +143,7 @@ export const slowToRecover = storeEngine('key-value', (config) => {
 
 /** Like a SQL driver's pool, this lends the connection that was returned last. A write lasts once it is committed. */
 export const pooled = storeEngine('key-value', (config) => {
-  const all = [1, 2, 3].map(() => ({ store: openKeyValue(config), uncommitted: [] }));
+  const all = Array.from({ length: 30 }, () => ({ store: openKeyValue(config), uncommitted: [] }));
   const [idle, waiting] = [[...all], []];
   const lend = async (work) => {
     const connection = idle.pop() ?? (await new Promise((resolve) => waiting.push(resolve)));
