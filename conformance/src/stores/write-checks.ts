@@ -133,9 +133,11 @@ export function writeChecks(series: string, writer: string): StoreCheck<Client>[
 /** Keeps a pool busy, so that each request of the write gets another connection unless the store holds on to one. */
 async function whileReading(store: Client, readers: number, write: () => Promise<void>): Promise<void> {
   const item = store.fit({ name: 'missing', parts: 1, partBytes: 100 });
+  // a store that lets readers go first must get to its write
+  const endAt = systemClock.monotonic() + BUSY_MS / 3;
   let isWriting = true;
   const read = async (): Promise<void> => {
-    for (let reads = 1; isWriting; reads++) {
+    for (let reads = 1; isWriting && systemClock.monotonic() < endAt; reads++) {
       await store.has(item);
       // a synchronous store needs the pause, but after each read it would let a pool's queue drain
       if (reads % READS_PER_PAUSE === 0) await setImmediate();

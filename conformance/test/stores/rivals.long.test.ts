@@ -1,7 +1,15 @@
 import { openServiceWorld, runScorecard } from '@robustmq/conformance';
 import { expect, onTestFinished, test } from 'vitest';
 import httpStore, { objectService } from './http-store.ts';
-import { failsForNoReason, keyValue, objects, pooled, sessionService, slowToRecover } from './session-store.ts';
+import {
+  failsForNoReason,
+  keyValue,
+  objects,
+  pooled,
+  readersFirst,
+  sessionService,
+  slowToRecover,
+} from './session-store.ts';
 
 async function resultOf(engine, id: string, bug: string, { port, close }): Promise<string> {
   onTestFinished(close);
@@ -62,6 +70,10 @@ test.for([
   ['sends each statement through the pool', /get\(\) did not see a batch\(\) .* not through the pool/],
 ])('KV-010 judges a pooled client that %s', async ([bug, result]) => {
   expect(await resultOf(pooled, 'KV-010', bug, await sessionService())).toMatch(result);
+});
+
+test('KV-010 passes a store that lets readers go first', { timeout: 60_000 }, async () => {
+  expect(await resultOf(readersFirst, 'KV-010', 'is correct', await sessionService())).toBe('passed');
 });
 
 test('OBJECT-023 passes an HTTP client that retries and ignores its signal', { timeout: 60_000 }, async () => {

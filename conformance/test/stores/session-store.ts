@@ -167,6 +167,23 @@ export const pooled = storeEngine('key-value', (config) => {
   };
 });
 
+/** A correct store, whose batches wait until no read is running. */
+export const readersFirst = storeEngine('key-value', (config) => {
+  const store = openKeyValue(config);
+  let reads = 0;
+  return {
+    ...store,
+    get(key) {
+      reads++;
+      return store.get(key).finally(() => reads--);
+    },
+    async batch(...args) {
+      while (reads > 0) await new Promise(setImmediate);
+      return await store.batch(...args);
+    },
+  };
+});
+
 /** Fails the batch that its settings name, and no other. */
 export const failsForNoReason = storeEngine('key-value', (config) => {
   const store = openKeyValue(config);
