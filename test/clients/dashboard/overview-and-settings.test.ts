@@ -229,7 +229,7 @@ test("the form asks before a retention deletes a table's rows", async () => {
   await page.locator('[name="table.retention"]').fill('3d');
   await press('Save');
   await expectText(/Nothing was changed/);
-  expect(questions).toEqual([expect.stringContaining('This deletes any rows of the table')]);
+  expect(questions).toEqual([expect.stringContaining('If the table has rows whose day ended over 3d ago')]);
 });
 
 test("the engine to move to follows another client's move, and a failed one is asked about", async () => {

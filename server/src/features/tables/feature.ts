@@ -1,7 +1,5 @@
 import { Schemas } from '@robustmq/broker-common';
-import type { TopicSettings } from '@robustmq/core';
-import { NO_TABLE } from '@robustmq/core/internal';
-import { formatUnit } from '@robustmq/core/internal/cli';
+import { NO_TABLE, tableSettingsOf } from '@robustmq/core/internal';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { parseSwitch } from '../../admin/query.ts';
@@ -14,6 +12,7 @@ import { addTableMetrics } from './metrics.ts';
 import { holdTopicChanges, startTables, type TablesStart } from './start-tables.ts';
 import { forecastTable, tableCosts, withTable } from './table-cost.ts';
 import { TableService, tablesOfTopic } from './table-lookup.ts';
+import { tableLoss } from './table-loss.ts';
 import { tableRoutes } from './table-routes.ts';
 import { deleteTopic } from './topic-deletion.ts';
 
@@ -35,12 +34,6 @@ export const feature: NodeFeature = (app, context, parts) => {
   });
 };
 
-/** A table that is no longer written keeps all its rows. */
-function keptMs({ table }: TopicSettings): number {
-  const { to, retention = -1 } = table ?? {};
-  return to === NO_TABLE || retention < 0 ? Number.POSITIVE_INFINITY : retention;
-}
-
 function topicExtension(context: AdminContext, parts: NodeParts): TopicExtension {
   return {
     async check(request, name, { table }) {
@@ -51,15 +44,8 @@ function topicExtension(context: AdminContext, parts: NodeParts): TopicExtension
       const files = parts.engines?.instances.get(to)?.engine.tableFiles?.('');
       if (files !== undefined) await checkListAccess(files, to, context.clock);
     },
-    loss(topic, after) {
-      const [before, next] = [keptMs(topic.settings), keptMs(after)];
-      if (next >= before || tablesOfTopic(context, topic).length === 0) return undefined;
-      const [was, now] = [formatUnit('ms', topic.settings.table?.retention ?? -1), formatUnit('ms', next)];
-      return {
-        change: { setting: 'table.retention', was, now, wasOwn: topic.origins['table.retention'] === 'topic' },
-        line: `This deletes any rows of the table whose day ended over ${now} ago. No snapshot has the table.`,
-      };
-    },
+    store: (settings) => tableSettingsOf(settings)?.to,
+    loss: (topic, after) => tableLoss(context, topic, after),
     describe(topic) {
       const tables = tablesOfTopic(context, topic);
       return tables.length > 0 ? { tables } : undefined;

@@ -1,5 +1,5 @@
 import type { Topic, TopicSettings } from '@robustmq/core';
-import { instancesOf, settlesWithin, storedBatchWarnings } from '@robustmq/core/internal';
+import { archiveTiers, settlesWithin, storedBatchWarnings } from '@robustmq/core/internal';
 import type { AdminContext } from '../../admin/context.ts';
 
 const LOOKUP_MS = 2000;
@@ -15,23 +15,28 @@ export async function moveWarnings(context: AdminContext, before: Topic, after: 
   return storedBatchWarnings({ before, after }, limitOf, await largest);
 }
 
-/** Warns of each new engine or tier that takes no records on this node now. @param before undefined for a new topic */
+/**
+ * Warns of each new engine, tier or store that takes no records on this node now.
+ * @param before undefined for a new topic
+ */
 export function healthWarnings(
   context: AdminContext,
   before: TopicSettings | undefined,
   after: TopicSettings,
 ): string[] {
   const { engines } = context.storage().environment;
-  const isNew = (name: string): boolean =>
-    before === undefined || (name === after.engine ? name !== before.engine : !instancesOf(before).includes(name));
-  return instancesOf(after)
-    .filter(isNew)
-    .flatMap((name) => {
-      const status = engines.get(name)?.health.status;
-      if (status !== 'failed' && status !== 'full') return [];
-      const result = name === after.engine ? 'producers cannot write' : 'no records move there';
-      return `engine ${name} ${status === 'full' ? 'is full' : 'has failed'}, so ${result} until it works again. For the cause, run: robust-server status`;
-    });
+  const usesOf = (settings: TopicSettings): (readonly [instance: string | undefined, result: string])[] => [
+    [settings.engine, 'producers cannot write'],
+    ...archiveTiers(settings).map(({ to }) => [to, 'no records move there'] as const),
+    ...context.topicExtensions.map(({ store }) => [store?.(settings), 'nothing is copied there'] as const),
+  ];
+  const known = new Set(before && usesOf(before).map(String));
+  return usesOf(after).flatMap((use) => {
+    const [name = '', result] = use;
+    const status = engines.get(name)?.health.status;
+    if (known.has(String(use)) || (status !== 'failed' && status !== 'full')) return [];
+    return `engine ${name} ${status === 'full' ? 'is full' : 'has failed'}, so ${result} until it works again. For the cause, run: robust-server status`;
+  });
 }
 
 async function largestSegmentBytes(context: AdminContext, topic: Topic): Promise<number> {

@@ -9,7 +9,9 @@ export interface TopicExtension {
   /** Throws to refuse the settings of a topic that is being created or altered. */
   check?(request: FastifyRequest, name: string, settings: TopicOverrides): Promise<void>;
   /** What the new settings would destroy outside the log, where no snapshot has it. */
-  loss?(topic: Topic, after: TopicSettings): { readonly change: SettingChange; readonly line: string } | undefined;
+  loss?(topic: Topic, after: TopicSettings): OutsideLoss | undefined;
+  /** The engine instance, or other store, that it writes to under these settings. */
+  store?(settings: TopicSettings): string | undefined;
   /** More fields for the topic's description. */
   describe?(topic: Topic): object | undefined;
   /** The switches that `delete` reads from the query, with their descriptions. */
@@ -24,6 +26,11 @@ export interface TopicExtension {
   stored?(topic: Topic): Readonly<Record<string, readonly StoredCost[]>>;
   /** Adds its own cost to a forecast. */
   forecast?(policy: PolicyForecast, settings: TopicSettings, load: Load): PolicyForecast;
+}
+
+export interface OutsideLoss {
+  readonly changes: readonly SettingChange[];
+  readonly line: string;
 }
 
 /** `was` is the value that `topic alter` needs to undo the change. */

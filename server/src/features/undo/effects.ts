@@ -27,7 +27,7 @@ export interface EffectsJson {
   readonly changes: readonly SettingChange[];
   /** The same in sentences. Empty if the change destroys nothing. */
   readonly lines: readonly string[];
-  /** Engines that the change begins to use, and that take no records now. */
+  /** Other reasons to ask first: records that go soon, and new engines that take no records now. */
   readonly warnings?: readonly string[];
 }
 
@@ -36,7 +36,12 @@ interface Loss {
   readonly offsets: ShardOffsets;
   readonly end: number;
   readonly bytes: number;
+  /** The shard has more than a lowered `retention.bytes`, which deletes only whole, sealed segments. */
+  readonly isOverLimit?: boolean;
 }
+
+const OVER_LIMIT =
+  'A shard has more than retention.bytes, so its records go once their segment is sealed and that much more is written.';
 
 type Backup = readonly [NonNullable<EffectsJson['backup']>, text: string];
 
@@ -88,7 +93,11 @@ export async function effectsOf(
         lines: [...lines, 'Could not tell which records go: a shard does not answer.'],
       };
     const stored = countFrom(losses, []);
-    if (stored === 0) return { records: 0, bytes: 0, changes, lines: [...lines, 'No stored record goes now.'] };
+    if (stored === 0) {
+      const none = { records: 0, bytes: 0, changes, lines: [...lines, 'No stored record goes now.'] };
+      const isSoon = losses.some(({ isOverLimit }) => isOverLimit);
+      return isSoon ? { ...none, lines: [...none.lines, OVER_LIMIT], warnings: [OVER_LIMIT] } : none;
+    }
     const records = purged ?? stored;
     const bytes = Math.round(losses.reduce((sum, loss) => sum + loss.bytes, 0) * (records / stored));
     const [backup, text] = (await inTime(
@@ -112,12 +121,12 @@ export async function changeEffects(
 ): Promise<EffectsJson> {
   const inLog = await effectsOf(context, topic, after, erases);
   const losses = context.topicExtensions.flatMap((extension) => extension.loss?.(topic, after) ?? []);
-  const warnings = healthWarnings(context, topic.settings, after);
+  const warnings = [...(inLog.warnings ?? []), ...healthWarnings(context, topic.settings, after)];
   return {
     ...inLog,
     ...(losses.length > 0 && { backup: inLog.backup === 'yes' ? 'partly' : (inLog.backup ?? 'no') }),
-    changes: [...inLog.changes, ...losses.map(({ change }) => change)],
-    lines: [...inLog.lines, ...losses.flatMap(({ change, line }) => [changeText(change), line])],
+    changes: [...inLog.changes, ...losses.flatMap(({ changes }) => changes)],
+    lines: [...inLog.lines, ...losses.flatMap(({ changes, line }) => [...changes.map(changeText), line])],
     ...(warnings.length > 0 && { warnings }),
   };
 }
@@ -146,11 +155,17 @@ function changeText({ setting, was, now }: SettingChange): string {
 }
 
 function changesOf({ settings, origins }: Topic, after: TopicSettings): EffectsJson['changes'] {
-  const valuesOf = ({ retention, messageTtlMs = -1, cleanup }: TopicSettings): Record<string, string> => ({
+  const valuesOf = ({
+    retention,
+    messageTtlMs = -1,
+    cleanup,
+    minCompactionLagMs,
+  }: TopicSettings): Record<string, string> => ({
     'retention.ms': formatUnit('ms', retention.ms),
     'retention.bytes': formatUnit('bytes', retention.bytes),
     messageTtlMs: formatUnit('ms', messageTtlMs),
     cleanup,
+    ...(after.cleanup !== 'delete' && { minCompactionLagMs: formatUnit('ms', minCompactionLagMs) }),
   });
   const next = valuesOf(after);
   return Object.entries(valuesOf(settings)).flatMap(([setting, was]) =>
@@ -165,11 +180,12 @@ function lossIn(
   after: TopicSettings | undefined,
   now: number,
 ): Loss {
-  const [{ retention }, takes] = [
-    after ?? before,
-    after ? deletesMore({ settings: before }, { settings: after }) : 'any',
-  ];
+  const { retention, cleanup, minCompactionLagMs } = after ?? before;
+  const compactsSooner = cleanup !== 'delete' && minCompactionLagMs < before.minCompactionLagMs;
+  const takes = !after || compactsSooner ? 'any' : deletesMore({ settings: before }, { settings: after });
   let [end, bytes, left] = [offsets.logStart, 0, segments.reduce((sum, one) => sum + one.bytes, 0)];
+  const isOverLimit =
+    takes === 'oldest' && retention.bytes !== before.retention.bytes && retention.bytes >= 0 && left > retention.bytes;
   for (const segment of segments.sort((a, b) => a.base - b.base)) {
     left -= segment.bytes;
     const isExpired = retention.ms >= 0 && (segment.appendedAt ?? now) + retention.ms < now + SOON_MS;
@@ -177,7 +193,7 @@ function lossIn(
     if (takes !== 'any' && !(takes && (isExpired || isExcess))) break;
     [end, bytes] = [segment.end ?? offsets.committed, bytes + segment.bytes];
   }
-  return { offsets, end, bytes };
+  return { offsets, end, bytes, isOverLimit };
 }
 
 /** Takes the records to be of their segment's average size. */

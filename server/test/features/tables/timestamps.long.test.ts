@@ -40,8 +40,10 @@ test('topic alter says when a retention deletes rows of the table', () =>
     expect(await alter('--table-retention 30d --table-every 1s')).not.toContain('deletes');
     await node.storage.shard(node.storage.topic('t'), 0).append([batchOf([{ timestamp: Date.now() }])]);
     await tableWith(node, 1);
-    expect(await alter('--table-retention 3d --dry-run')).toMatch(/from 30d to 3d\.\nThis deletes any rows .* 3d ago/);
+    expect(await alter('--table-retention 3d --dry-run')).toMatch(
+      /from 30d to 3d\.\nIf the table has rows .* 3d ago, this deletes/,
+    );
     for (const flags of ['--table-retention 60d', '--table-retention never', '--table-to none --table-retention 3d'])
       expect(await alter(flags)).not.toContain('deletes');
-    expect(await alter('--table-to directory --dry-run')).toContain('This deletes any rows');
+    expect(await alter('--table-to directory --dry-run')).toMatch(/^(?!.*changes from).*this deletes them/s);
   }));

@@ -31,5 +31,6 @@ test('a change that begins to use a failed engine gets a warning, also before it
     expect((await effects.json()).warnings).toEqual([expect.stringContaining('producers cannot write')]);
     expect(await warningOf('topic alter orders --archive-to bad')).toBe('no records move there');
     expect(await warningOf('topic alter orders --retention 30d')).toBeUndefined();
+    expect(await warningOf('topic alter orders --table-to bad --dry-run')).toBe('nothing is copied there');
   });
 }, 60_000);
