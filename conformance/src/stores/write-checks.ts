@@ -9,7 +9,7 @@ import type { StoreCheck } from './store-check.ts';
 
 const VERSIONS = 25;
 /** A transaction that goes through a pool loses only some writes. The time limit spares a distant store. */
-const BUSY_VERSIONS = 40;
+const BUSY_VERSIONS = 100;
 const BUSY_MS = 3000;
 /** More than the connections of most pools. */
 const MAX_READERS = 64;
