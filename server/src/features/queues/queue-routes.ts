@@ -8,8 +8,8 @@ import {
   Queues,
   type Settlement,
 } from '@robustmq/broker-common';
-import { countVisible, unknownQueue } from '@robustmq/broker-common/internal';
-import { type JsonSchema, lagFrom, Pace, type Shard, systemRandom } from '@robustmq/core';
+import { unknownQueue } from '@robustmq/broker-common/internal';
+import { type JsonSchema, Pace, type Shard, systemRandom } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
@@ -27,6 +27,7 @@ import { findTopic } from '../topics/topic-routes.ts';
 import { backlogRoutes } from './backlog-routes.ts';
 import { LocalQueues } from './local-queues.ts';
 import { addQueueMetrics } from './metrics.ts';
+import { backlogsAt } from './position-backlogs.ts';
 
 const MAX_MESSAGES = 1000;
 const MAX_WAIT_MS = 20_000;
@@ -37,8 +38,6 @@ const RECEIVE_BYTES = 4 * 1024 * 1024;
  * deliveries.
  */
 const SETTLE_CONCURRENCY = 32;
-/** A description reads the backlogs of this many shards. In the others, each offset counts as a message. */
-const MAX_SCANS = 16;
 
 const object = (properties: Record<string, JsonSchema>, ...required: string[]): JsonSchema => ({
   type: 'object',
@@ -135,21 +134,18 @@ function queueRoutes(app: FastifyInstance, context: AdminContext): void {
       allow(request, 'describe', { type: 'group', name });
       const details = await retried((queues) => queues.describe(name));
       if (details === undefined) throw unknownQueue(name);
-      let scans = MAX_SCANS;
-      const backlogOf = async (shard: Shard, { next, taken, available, dying }: QueuePosition): Promise<number> => {
-        const offsets = await shard.offsets();
-        const lag = lagFrom(next, offsets);
-        const unread = lag > 0 && scans-- > 0 ? await countVisible(context.clock, shard, next, offsets) : lag;
-        return unread + taken + available + dying;
-      };
-      const positions = await new Pace(context.clock).map(details.positions, async (position) => {
+      const found = await new Pace(context.clock).map(details.positions, (position) => {
         const shard = context.services.get(Queues).shardAt(position);
         if (shard === undefined || !mayDo(request, 'describe', { type: 'topic', name: shard.topic.name })) return [];
-        const { topicId: _, ...own } = position;
-        const backlog = await backlogOf(shard, position).catch(() => undefined);
-        return [{ topic: shard.topic.name, ...own, ...(backlog !== undefined && { backlog }) }];
+        return [{ shard, position }];
       });
-      return { ...details, positions: positions.flat() };
+      const shown = found.flat();
+      const backlogs = await backlogsAt(context.clock, shown);
+      const positions = shown.map(({ shard, position: { topicId: _, ...own } }, at) => {
+        const backlog = backlogs[at];
+        return { topic: shard.topic.name, ...own, ...(backlog !== undefined && { backlog }) };
+      });
+      return { ...details, positions };
     },
   );
 
