@@ -1,7 +1,7 @@
 import type { Config } from '@robustmq/core/config';
 import { errorMessage } from '@robustmq/core/internal';
 import { raftDirOf } from '../../node/data-directory.ts';
-import { CONFIG_FLAGS, type Command, JSON_FLAG, printResult } from '../command.ts';
+import { CONFIG_FLAGS, type Command, JSON_FLAG, printResult, printWarnings } from '../command.ts';
 import { configure, unusedFileWarnings } from '../configure.ts';
 
 export const check: Command = {
@@ -22,7 +22,7 @@ export const check: Command = {
       ...joinWarnings(config),
       ...(await tokenWarnings(config)),
     ];
-    for (const warning of warnings) call.io.error(`warning: ${warning}\n`);
+    printWarnings(call, warnings);
     const engines = config.engines.map(({ name, use, source }) => ({ name, use, source }));
     const brokers = config.brokers.map(({ name, source }) => ({ name, source }));
     const summary =

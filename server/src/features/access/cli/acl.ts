@@ -1,7 +1,15 @@
 import type { AccessRule } from '@robustmq/core';
 import { RULE_OPERATIONS, RULE_RESOURCES } from '@robustmq/core/internal/cli';
 import { AdminClient } from '../../../cli/admin-client.ts';
-import { ADMIN_FLAG, type Call, type Command, type Flag, JSON_FLAG, printResult } from '../../../cli/command.ts';
+import {
+  ADMIN_FLAG,
+  type Call,
+  type Command,
+  type Flag,
+  JSON_FLAG,
+  printResult,
+  printWarnings,
+} from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import { printable, table } from '../../../cli/table.ts';
 import { type AmqpPermissionJson, RULES, type RulesJson, type VerdictJson } from '../access-json.ts';
@@ -67,7 +75,7 @@ export const aclAdd: Command = {
   notes: NOTES,
   async run(call) {
     await new AdminClient(call).json('POST', RULES, ruleIn(call, aclAdd));
-    for (const warning of ruleWarnings(call.operands)) call.io.error(`warning: ${warning}\n`);
+    printWarnings(call, ruleWarnings(call.operands));
     return printResult(call, { added: true }, () => 'Rule added.\n');
   },
 };

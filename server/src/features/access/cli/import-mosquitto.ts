@@ -8,6 +8,7 @@ import {
   EXIT,
   JSON_FLAG,
   printResult,
+  printWarnings,
 } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import { readInput } from '../../../cli/read-input.ts';
@@ -67,7 +68,7 @@ export const importMosquitto: Command = {
     };
     const admin = new AdminClient(call);
     const report = await importMosquittoFiles(job, (body) => admin.json('POST', ACCESS_IMPORT, body));
-    for (const warning of report.warnings) call.io.error(`warning: ${warning}\n`);
+    printWarnings(call, report.warnings);
     printResult(call, report, () => findingsText(call, report.findings) + summary(call, report));
     return report.findings.some(({ kind }) => kind === 'skipped') ? EXIT.failed : EXIT.ok;
   },
