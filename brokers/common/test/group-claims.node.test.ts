@@ -1,4 +1,4 @@
-import { silentLogger, systemRandom } from '@robustmq/core';
+import { StorageError, silentLogger, systemRandom } from '@robustmq/core';
 import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
 import { expect, test, vi } from 'vitest';
 import { GroupClaims } from '../src/mqtt/fanout/group-claims.ts';
@@ -30,15 +30,29 @@ test("claims are dropped once the group's progress covers them, which then refus
   expect(await one.claim('g', at(0, { token: 'b', isResumed: true }))).toBe(false);
 });
 
-test('deliveries wait only once for a Meta that hangs, and are claimed again when it is back', async () => {
-  const { one, meta, clock } = twoNodes();
-  const back = Promise.withResolvers();
-  const get = meta.get.bind(meta);
-  const spy = vi.spyOn(meta, 'get').mockImplementation((key) => back.promise.then(() => get(key)));
-  const first = one.claim('g', at(0));
-  await expect.poll(() => spy.mock.calls.length, { interval: 1 }).toBeGreaterThan(0);
-  await clock.advance(10_000);
-  expect([await first, await one.claim('g', at(1)), await one.claim('g', at(2))]).toEqual([true, true, true]);
-  back.resolve();
-  await expect.poll(() => one.claim('g', at(1)), { interval: 1 }).toBe(false);
+test('no message is granted while Meta is unavailable, and each is granted once when it is back', async () => {
+  const { one, two, meta, clock } = twoNodes();
+  const down = vi.spyOn(meta, 'get').mockRejectedValue(new StorageError('META_UNAVAILABLE', 'no majority'));
+  const answers = [];
+  for (const node of [one, two]) void node.claim('g', at(0)).then((isGranted) => answers.push(isGranted));
+  await expect.poll(() => down.mock.calls.length, { interval: 1 }).toBeGreaterThan(0);
+  await clock.advance(60_000);
+  expect(answers).toEqual([]);
+  down.mockRestore();
+  await clock.advance(60_000);
+  await expect.poll(() => answers.toSorted(), { interval: 1 }).toEqual([false, true]);
+});
+
+test.each([true, false])('claims are granted and stored if their commit throws (applied: %s)', async (isApplied) => {
+  const { one, two, meta, clock } = twoNodes();
+  const commit = meta.commit.bind(meta);
+  const spy = vi.spyOn(meta, 'commit').mockImplementationOnce(async (mutation) => {
+    if (isApplied) await commit(mutation);
+    throw new StorageError('META_UNAVAILABLE', 'no answer');
+  });
+  const granted = Promise.all([one.claim('g', at(0, { token: 'a' })), one.claim('g', at(1))]);
+  await expect.poll(() => spy.mock.settledResults[0]?.type, { interval: 1 }).toBe('rejected');
+  await clock.advance(60_000);
+  expect(await granted).toEqual([true, true]);
+  expect(await Promise.all([two.claim('g', at(0)), two.claim('g', at(1))])).toEqual([false, false]);
 });

@@ -3,14 +3,16 @@
  * before it sends it, and only the first claim succeeds. Claims are dropped once the group's stored progress covers
  * them. Their row has the format of a progress row, so that it expires in the same way.
  */
-import { settlesWithin } from '@robustmq/core/internal';
-import { retryUntil } from '../../retry-until.ts';
+import { sleep } from '@robustmq/core';
+import { Backoff } from '@robustmq/core/internal';
 import type { GroupProgress, GroupProgressOptions, GroupProgressStore, Holder } from './group-progress.ts';
 import { type OffsetRange, OffsetRanges } from './offset-ranges.ts';
 import type { ShardOffset } from './shared-group.ts';
 
-/** After this time without Meta, messages are sent unclaimed. */
-const TIMEOUT_MS = 10_000;
+const FIRST_RETRY_MS = 50;
+const MAX_RETRY_MS = 1000;
+/** After commits that lost against another node's. */
+const MAX_IMMEDIATE_RETRIES = 10;
 /** A release waits this long for a claim whose commit it can share. */
 const RELEASE_DELAY_MS = 1000;
 const MAX_CLAIMS_PER_COMMIT = 256;
@@ -36,8 +38,6 @@ export class GroupClaims {
   readonly #options: Pick<GroupProgressOptions, 'clock' | 'logger'>;
   /** By group id. */
   readonly #pending = new Map<string, Pending>();
-  /** Set from a timeout until a commit succeeds. Meanwhile only one commit runs, and no message waits for it. */
-  #outage: { isProbing: boolean } | undefined;
   #isClosed = false;
 
   constructor(store: GroupProgressStore, options: Pick<GroupProgressOptions, 'clock' | 'logger'>) {
@@ -45,7 +45,10 @@ export class GroupClaims {
     this.#options = options;
   }
 
-  /** Resolves to whether the member may send the message, in the order of a group's calls. Never rejects. */
+  /**
+   * Resolves to whether the member may send the message, in the order of a group's calls. Waits for as long as Meta is
+   * unavailable, and never settles after {@link close}.
+   */
   claim(id: string, claim: Claim): Promise<boolean> {
     const pending = this.#pendingOf(id);
     return new Promise((resolve) => {
@@ -82,47 +85,37 @@ export class GroupClaims {
       const batch = pending.claims.splice(0, MAX_CLAIMS_PER_COMMIT);
       const { released } = pending;
       pending.released = new Set();
-      const refused = await this.#commitInTime(
+      const refused = await this.#commit(
         id,
         batch.map(({ claim }) => claim),
         released,
       );
-      for (const { claim, resolve } of batch) resolve(refused?.has(claim) !== true);
+      if (refused !== undefined) for (const { claim, resolve } of batch) resolve(!refused.has(claim));
     }
     pending.isRunning = false;
     if (!pending.hasTimer && this.#pending.get(id) === pending) this.#pending.delete(id);
   }
 
-  /** @returns the refused claims, or undefined if Meta could not tell */
-  async #commitInTime(id: string, claims: readonly Claim[], released: Set<string>): Promise<Set<Claim> | undefined> {
-    const { clock, logger } = this.#options;
-    const outage = this.#outage;
-    if (outage?.isProbing) return undefined;
-    const committing = this.#commit(id, claims, released).catch(() => undefined);
-    if (outage !== undefined) {
-      outage.isProbing = true;
-      void committing.then((refused) => {
-        outage.isProbing = false;
-        if (refused !== undefined) this.#outage = undefined;
-      });
-      return undefined;
-    }
-    const refused = (await settlesWithin(clock, TIMEOUT_MS, committing)) ? await committing : undefined;
-    if (refused !== undefined || this.#isClosed) return refused;
-    this.#outage ??= { isProbing: false };
-    logger.warn({ group: id }, 'cannot store the QoS 2 deliveries of a shared subscription; a crash may repeat them');
-    return undefined;
-  }
-
+  /** @returns the refused claims, or undefined if the broker has stopped */
   async #commit(id: string, claims: readonly Claim[], released: Set<string>): Promise<Set<Claim> | undefined> {
-    const { clock } = this.#options;
-    const deadline = clock.monotonic() + TIMEOUT_MS;
-    while (!this.#isClosed && clock.monotonic() < deadline) {
-      const { progress, claimed, replace } = await retryUntil(clock, deadline, () => this.#store.readClaims(id));
-      const { refused, row } = decide(progress, claimed, claims, released);
-      // a commit that throws may have been applied, and a retry would then refuse its own claims
-      const isCommitted = await replace(row).catch(() => undefined);
-      if (isCommitted !== false) return refused;
+    const { clock, logger } = this.#options;
+    const backoff = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
+    /** Without a token, a claim cannot tell its own entry in the row from another member's. */
+    const maybeStored = new Set<Claim>();
+    for (let conflicts = 0, failures = 0; !this.#isClosed;) {
+      let granted: readonly Claim[] = [];
+      try {
+        const { progress, claimed, replace } = await this.#store.readClaims(id);
+        const { refused, row } = decide(progress, claimed, claims, released);
+        granted = claims.filter((claim) => !refused.has(claim));
+        if (await replace(row)) return refused.difference(maybeStored);
+        if (++conflicts < MAX_IMMEDIATE_RETRIES) continue;
+      } catch (err) {
+        for (const claim of granted) if (claim.token === undefined) maybeStored.add(claim);
+        if (failures++ === 0 && !this.#isClosed)
+          logger.warn({ group: id, err }, 'the QoS 2 messages of a shared subscription wait until Meta is available');
+      }
+      await sleep({ clock }, backoff.next());
     }
     return undefined;
   }
