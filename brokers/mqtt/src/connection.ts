@@ -56,6 +56,8 @@ import { Transport, type TransportOwner } from './transport.ts';
 const EARLIER_PUBLISH_TIMEOUT_MS = 5000;
 /** How long a CONNACK waits for the session's subscriptions, which stall during a failover. */
 const RESTORE_TIMEOUT_MS = 3000;
+/** The index has few shapes, which a session that never expires must not occupy for ever. */
+const MAX_INDEXED_MS = 30 * 86_400_000;
 const CLIENT_ID_TAKEN = "another user has this client id, and this user's permissions do not cover that session";
 
 export interface ConnectionServices extends MqttServices {
@@ -390,12 +392,12 @@ export class Connection implements SessionPort, TransportOwner {
     return found;
   }
 
-  /** Has the messages of these filters indexed for as long as the session outlives its connection. */
+  /** Has the messages of these filters indexed, so that the client finds them quickly when it returns. */
   #holdFeed(filters: Iterable<string>, expiry: number): void {
     // a bridge that ends has moved to another node or reconnects at once
     if (this.#persistent === undefined || expiry === 0 || this.isBridge) return;
     const own = [...filters].filter((filter) => !/^\$(share|SYS)\//.test(filter));
-    holdFilters(this.#services.feed, own, expiry * 1000);
+    holdFilters(this.#services.feed, own, Math.min(expiry * 1000, MAX_INDEXED_MS));
   }
 
   /** A refusal is logged, since not every client can be told the reason. @returns the reason code */

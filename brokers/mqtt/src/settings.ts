@@ -109,9 +109,9 @@ export const settingsSchema: JsonSchema = {
       type: 'integer',
       allowNever: true,
       minimum: 0,
-      default: 2_592_000_000,
+      default: Number.MAX_SAFE_INTEGER,
       description:
-        'Maximum time that the session of a disconnected client is kept, with its subscriptions and missed messages; 0: no session outlives its connection; never: no limit.',
+        'Maximum time that the session of a disconnected client is kept, with its subscriptions and missed messages; 0: no session outlives its connection; never: as long as the client asks.',
     },
     maxKeepAliveMs: {
       type: 'integer',

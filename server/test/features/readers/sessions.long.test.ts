@@ -88,6 +88,27 @@ describe('under the built-in retention', { timeout: 120_000 }, () => {
     },
   );
 
+  test.each([
+    ['MQTT 3', { version: 4, clean: false }],
+    ['MQTT 5', { clean: false, properties: { sessionExpiryInterval: 500 * 86_400 } }],
+  ])('an %s session lasts as long as its client asked', async (_, login) => {
+    const site = await start();
+    const device = await site.connect('pump', login);
+    expect(device.connack.properties?.sessionExpiryInterval).toBeUndefined();
+    await device.subscribe('commands');
+    await device.subscribe('$share/workers/jobs');
+    await device.leave();
+    await site.publish('commands', ['command']);
+    await site.publish('jobs', ['job']);
+    await site.publish('other', ['x'.repeat(1000)]);
+    site.clock.leap(400 * DAY);
+    await site.restartAfter(0);
+    await eventually(site.stored).toEqual(['command', 'job']);
+    const returned = await site.connect('pump', login);
+    expect(returned.connack.sessionPresent).toBe(true);
+    expect((await returned.atLeast(2)).sort()).toEqual(['command', 'job']);
+  });
+
   test('only what a session would be sent stays, and only until the session expires', async () => {
     const site = await start();
     await site.publish('a/before', ['before']);

@@ -18,7 +18,6 @@ import { publish, readersOf } from './sleepers.ts';
 
 const WEEKS = Number(process.env.ROBUST_TEST_WEEKS ?? 8);
 const STEP_DAYS = 3.5;
-/** Below the 30 days after which a session expires. */
 const MAX_SLEEP_STEPS = 8;
 const MIN_SLEEP_STEPS = 3;
 const BULK = 'x'.repeat(10_000);
