@@ -64,7 +64,7 @@ function PurgeWarning({ queue }: { readonly queue: QueueKey }): View {
   const body = { ...queue, validateOnly: true };
   const { data, error } = useOnce<{ effects: EffectsJson }>('POST', url(['backlogs', 'purge']), body);
   const effects = data?.effects.lines.join(' ') ?? (error ? 'Could not tell how many messages go.' : 'Counting…');
-  return `All ready messages leave the queue without dead letters. Those that consumers hold stay. ${effects}`;
+  return `Ready messages leave the queue without dead letters. Those that consumers hold stay. ${effects}`;
 }
 
 function traffic({ totals, rates }: BacklogJson): View {

@@ -18,12 +18,12 @@ export function figures(state: QueueState, command: CommandOf<'figures'>, now: n
   return answer(command, all());
 }
 
-/** Messages that consumers hold stay, and so do those that wait for their dead letter. */
+/** Messages that consumers hold stay, and so do dead letters that are not written yet or were retried. */
 export function purge(state: QueueState, command: CommandOf<'purge'>): Step<Answer> {
   const queue = state.queues.get(command.queue);
   if (queue?.starts.has(command.topicId) !== true) return answer(command, null);
   const window = queue.window(command);
-  const available = window.entries('available');
+  const available = window.entries('available').filter(({ letter }) => letter === undefined);
   const { next } = window;
   window.removeAll(available);
   window.next = Math.max(next, command.end);

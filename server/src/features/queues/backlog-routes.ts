@@ -1,4 +1,5 @@
 /** Queues of every kind in the whole cluster: their figures, their first messages, and purging. */
+import { Queues } from '@robustmq/broker-common';
 import { newQueueCounters, unknownQueue } from '@robustmq/broker-common/internal';
 import { Pace, type QueueKey, type Resource, RobustError, StorageError } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
@@ -154,14 +155,14 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
   app.post<{ Body: QueueKey & { validateOnly?: boolean } }>(
     `${BACKLOGS}/purge`,
     documented({
-      summary: "Removes a queue's ready messages. Those that consumers hold stay",
+      summary: "Removes a queue's ready messages. Those that consumers hold stay, and so do retried dead letters",
       body: { ...KEY, properties: { ...KEY_PROPERTIES, validateOnly: { type: 'boolean' } } },
       responses: { 200: 'the number of messages removed, their size and their backup', 400: 'error', 404: 'error' },
     }),
     async (request): Promise<{ purged: number; effects: EffectsJson }> => {
       const row = await find(request, request.body, false);
       allowAction(request, row, 'purge');
-      const effects = await purgeEffects(context, row);
+      const effects = await purgeEffects(context, row, await retriedIn(context, row));
       if (request.body.validateOnly) return { purged: row.ready, effects };
       const topic = context.storage().topic(row.topics[0] ?? '');
       if (topic && (effects.backup ?? 'no') !== 'no') await context.storage().notePurge(topic);
@@ -173,6 +174,11 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
       return { purged, effects };
     },
   );
+}
+
+async function retriedIn({ services }: AdminContext, { resource }: QueueRow): Promise<number> {
+  const details = resource.type === 'group' ? await services.get(Queues).describe(resource.name) : undefined;
+  return (details?.positions ?? []).reduce((sum, { retried = 0 }) => sum + retried, 0);
 }
 
 /** A group's figures are sums over its topics, so they are withheld from a user who may not describe them all. */

@@ -115,8 +115,16 @@ export async function changeEffects(
   };
 }
 
-export async function purgeEffects(context: AdminContext, { resource, topics, ready }: QueueRow): Promise<EffectsJson> {
+export async function purgeEffects(
+  context: AdminContext,
+  { resource, topics, ready }: QueueRow,
+  retried: number,
+): Promise<EffectsJson> {
   const [topic, messages] = [context.storage().topic(topics[0] ?? ''), pluralize(ready, 'message')];
+  if (retried > 0)
+    return noEffects(
+      `The group skips up to ${messages}, which stay in their topics. It keeps ${pluralize(retried, 'retried dead letter')}.`,
+    );
   if (resource.type === 'group') return noEffects(`The group skips ${messages}. They stay in their topics.`);
   if (ready === 0) return noEffects('No message is ready.');
   // a queue does not report where its ready messages are, so they are taken to be the newest

@@ -92,6 +92,18 @@ describe.each([
     }));
 });
 
+test('a purge keeps a retried message, and says so', () =>
+  withSite(async ({ api, run, fail, publish, emptyJobs, workOff }) => {
+    await run('topic create jobs');
+    await fail('jobs:dead', 'retried');
+    await emptyJobs();
+    await run('dead retry jobs:dead --all');
+    await publish('jobs', 'ready');
+    const { purged, effects } = await api('POST', 'backlogs/purge', { kind: 'share', name: 'work' });
+    expect([purged, await workOff('work', 'jobs')]).toEqual([1, ['retried']]);
+    expect(effects.lines.join(' ')).toContain('It keeps 1 retried dead letter');
+  }));
+
 describe('queue reset', () => {
   test.each(['earliest', 'latest'])('to %s keeps a retried message whose original is gone', (to) =>
     withSite(async ({ run, fail, emptyJobs, receive, workOff }) => {
