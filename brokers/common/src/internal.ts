@@ -47,6 +47,7 @@ export {
   Bridge,
   type BridgeCopy,
   type MqttEndpoint as MqttEnd,
+  type QueueAnswers,
   type QueueCopies,
 } from './mqtt/bridge.ts';
 export { GroupClaims } from './mqtt/fanout/group-claims.ts';

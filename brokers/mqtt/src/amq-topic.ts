@@ -14,6 +14,7 @@ import {
   Bridge,
   type BridgeCopy,
   type MqttEnd,
+  type QueueAnswers,
   type QueueCopies,
 } from '@robustmq/broker-common/internal';
 import {
@@ -135,12 +136,13 @@ class AmqTopicPublishing implements PublishPath {
   }
 
   async prepareWill(will: Message, sender: Sender, inTransaction: boolean): Promise<PreparedWill> {
-    const { records, copy } = (await this.#prepareCopy(will, sender.principal, undefined, inTransaction)) ?? {};
-    const finish = async (): Promise<void> => {
-      if (copy !== undefined) await this.#track(new Promise((resolve) => void copy.store(resolve)));
-      else if (records !== undefined) this.#counts.settled(will.topic, undefined);
+    const { records, storeRest } = (await this.#prepareCopy(will, sender.principal, undefined, inTransaction)) ?? {};
+    return {
+      publish: await this.#publishing.prepare(will, sender),
+      copies: records,
+      storeRest: storeRest && ((answers) => this.#track(storeRest(answers))),
+      published: (answers) => records && this.#countWill(will, answers),
     };
-    return { publish: await this.#publishing.prepare(will, sender), copies: records, finish };
   }
 
   hasCopies(will: Message, principal: Principal): Promise<boolean> | undefined {
@@ -148,7 +150,7 @@ class AmqTopicPublishing implements PublishPath {
       .senderFor(principal)
       ?.prepare(will, true)
       ?.then(
-        ({ records = [] }) => records.length > 0,
+        ({ records }) => records !== undefined,
         () => false,
       );
   }
@@ -226,18 +228,17 @@ class AmqTopicPublishing implements PublishPath {
     }
     if (!(await waitForTurn(sender, from))) return;
     sender.shards?.add(checked.shard);
+    if (sender.isWill === true && copies?.storeRest !== undefined) {
+      const answers: QueueAnswers = new Map();
+      const error = await copies.storeRest(answers);
+      if (error !== undefined) return from.published(token, error, name);
+      this.#countWill(message, answers);
+      return this.#publishing.store(checked, from, token, name);
+    }
     const copy = copies?.copy;
     const denial = isToldOfDenial(sender, message) && token !== 0 ? copies?.denial : undefined;
     const answers = new CombinedSink(from, token === 0 ? 1 : 2, denial); // the topic does not answer for QoS 0
     void this.#track(answers.complete);
-    if (sender.isWill === true && copy !== undefined) {
-      const published: PublishSink['published'] = (_, error) => {
-        answers.published(token, error, name);
-        if (error === undefined) void copy.store(() => answers.published(token, undefined, name));
-        else answers.published(token, error, name);
-      };
-      return this.#publishing.store(checked, { published }, token, name);
-    }
     if (sender.retries === true && copy !== undefined && token !== 0)
       return copy.store((error) => {
         answers.published(token, error, name);
@@ -247,6 +248,10 @@ class AmqTopicPublishing implements PublishPath {
     await this.#publishing.store(checked, answers, token, name);
     if (copy === undefined) answers.published(token, undefined, name);
     else await copy.store((error) => answers.published(token, error, name));
+  }
+
+  #countWill({ topic }: Message, answers: QueueAnswers): void {
+    this.#counts.settled(topic, answers.values().find(Boolean));
   }
 
   #track<T>(work: Promise<T>): Promise<T> {

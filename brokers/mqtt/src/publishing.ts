@@ -9,7 +9,7 @@ import {
   type TopicRouter,
   toRecord,
 } from '@robustmq/broker-common';
-import { intakeRefusal } from '@robustmq/broker-common/internal';
+import { intakeRefusal, type QueueAnswers, type QueueCopies } from '@robustmq/broker-common/internal';
 import type { Counter, DelayedDelivery, Principal, RecordToWrite, SchemaCheck, Shard, Topic } from '@robustmq/core';
 import { isStorageError, StorageError } from '@robustmq/core';
 import { mirrorRefusal } from '@robustmq/core/internal';
@@ -27,7 +27,7 @@ export interface Sender {
   readonly shards?: Set<Shard>;
   /** The sender repeats a refused message until it is stored, so a refusal by AMQP must leave no copy in the topic. */
   readonly retries?: boolean;
-  /** A will is repeated until its topic has it, so AMQP queues get it only then, and cannot refuse it for others. */
+  /** A will is forgotten once its topic has it, so AMQP queues get it first. They cannot refuse it for others. */
   readonly isWill?: boolean;
   /** The sender uses MQTT 5, and so can be told that a bound AMQP queue was denied its copy. */
   readonly hasReasonCodes?: boolean;
@@ -45,15 +45,17 @@ export interface PublishPath extends Pick<Publishing, 'publish' | 'prepare' | 's
   readonly reachesAmqp?: boolean;
   /** Like `prepare`, for a caller that stores the copies for AMQP queues in the same transaction. */
   prepareWithCopies?(message: Message, sender: Sender): Promise<PreparedWithCopies>;
-  /** Stores nothing yet. Without `inTransaction`, all copies are left to {@link PreparedWill.finish}. */
+  /** Stores nothing yet. Without `inTransaction`, all copies are left to {@link PreparedWill.storeRest}. */
   prepareWill?(will: Message, sender: Sender, inTransaction: boolean): Promise<PreparedWill>;
-  /** Whether a transaction would store copies of the will. Undefined if it is routed to no queue. Never rejects. */
+  /** Whether the will has copies for AMQP queues. Undefined if it is routed to no queue. Never rejects. */
   hasCopies?(will: Message, principal: Principal): Promise<boolean> | undefined;
 }
 
 export interface PreparedWill extends Pick<PreparedWithCopies, 'publish' | 'copies'> {
-  /** Stores the copies that the transaction does not. Never rejects. */
-  finish?(): Promise<void>;
+  /** Stores the copies that the transaction does not. */
+  readonly storeRest?: QueueCopies['storeRest'];
+  /** Called once the will is published. */
+  published?(answers: QueueAnswers): void;
 }
 
 export interface PreparedWithCopies {

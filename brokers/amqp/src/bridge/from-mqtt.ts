@@ -3,6 +3,7 @@ import {
   type AmqpSender,
   type Bridge,
   type BridgeCopy,
+  type QueueAnswers,
   type QueueCopies,
   TimeBudget,
 } from '@robustmq/broker-common/internal';
@@ -14,6 +15,7 @@ import { type Message, NO_FIELDS } from '../model/message.ts';
 import type { AmqpSettings } from '../settings.ts';
 import type { KnownExchange, KnownQueue } from '../topology/catalog.ts';
 import { ClientContext } from '../topology/client-context.ts';
+import type { Outcome } from '../topology/fanout-sink.ts';
 import { Publishing } from '../topology/publishing.ts';
 import { through } from '../topology/rights.ts';
 import { type Destinations, route } from '../topology/route.ts';
@@ -22,6 +24,7 @@ import { isShortString } from '../v10/field-values.ts';
 import { encodeTable } from '../v091/codec/field-table.ts';
 import { toAmqp } from './convert.ts';
 import { recordsFor } from './queue-records.ts';
+import { isFinal } from './will-copies.ts';
 
 /** Bytes reserved in a content header frame for all properties except the headers. */
 const PROPERTY_BYTES = 1024;
@@ -94,13 +97,23 @@ export class FromMqtt implements AmqpSender {
       : { records: [], others: queues };
     if (others.length === 0) return { records, denial };
     const copy: BridgeCopy = {
-      store: (done) =>
-        enqueue(others, {
-          published: (_, outcome) =>
-            done(outcome === 'stored' || outcome === 'unroutable' ? undefined : toStorageError(outcome)),
-        }),
+      store: (done) => enqueue(others, { published: (_, outcome) => done(errorOf(outcome)) }),
     };
-    return { records, copy, denial };
+    const storeRest = async (answers: QueueAnswers): Promise<StorageError | undefined> => {
+      const offers: Promise<void>[] = [];
+      for (const known of others.filter(({ id }) => !answers.has(id))) {
+        const { promise, resolve } = Promise.withResolvers<Outcome>();
+        await (enqueue([known], { published: (_, outcome) => resolve(outcome) }) ?? this.#budget.turn());
+        offers.push(
+          promise.then(async (outcome) => {
+            if (await isFinal(outcome, known, message)) answers.set(known.id, errorOf(outcome));
+          }),
+        );
+      }
+      await Promise.all(offers);
+      return others.every(({ id }) => answers.has(id)) ? undefined : toStorageError('refused');
+    };
+    return { records, copy, storeRest, denial };
   }
 }
 
@@ -128,6 +141,10 @@ function checkSize({ routingKey, properties: { headers = NO_FIELDS }, body }: Me
       'BATCH_TOO_LARGE',
       `an AMQP message may have at most ${MAX_HEADERS} headers totalling ${maxHeaderBytes} bytes`,
     );
+}
+
+function errorOf(outcome: Outcome): StorageError | undefined {
+  return outcome === 'stored' || outcome === 'unroutable' ? undefined : toStorageError(outcome);
 }
 
 /** Converts a failure to a `StorageError`, from which the MQTT broker derives its reason code. */

@@ -36,9 +36,18 @@ export interface QueueCopies {
   readonly records?: readonly Publish[];
   /** For the permitted queues that have no record. */
   readonly copy?: BridgeCopy | undefined;
+  /**
+   * Replaces `copy` for a will. Stores it in the queues that are not in `answers`, and adds those that take it or
+   * refuse it for good. Never rejects.
+   * @returns a retryable error if a queue is left
+   */
+  readonly storeRest?: (answers: QueueAnswers) => Promise<StorageError | undefined>;
   /** Set if the message skips queues because its publisher lacks a permission. */
   readonly denial?: StorageError | undefined;
 }
+
+/** By queue id: undefined if the queue has the message, and otherwise its refusal. */
+export type QueueAnswers = Map<string, StorageError | undefined>;
 
 type OpenSender = (principal: Principal) => AmqpSender;
 

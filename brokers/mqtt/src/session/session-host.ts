@@ -1,5 +1,5 @@
 import { type Answer, type Coordinator, deliverAnswer, type Message, type Reply } from '@robustmq/broker-common';
-import { CoordinatorHost, FirstKeys, retryUntil } from '@robustmq/broker-common/internal';
+import { CoordinatorHost, FirstKeys, type QueueAnswers, retryUntil } from '@robustmq/broker-common/internal';
 import {
   type Clock,
   isStorageError,
@@ -359,15 +359,15 @@ export class SessionHost {
     const { client } = due;
     const backoff = new Backoff(WILL_RETRY_MS, MAX_WILL_RETRY_MS);
     let inTransaction = true;
-    let hasStoredCopies = false;
+    const answers: QueueAnswers = new Map();
     const attempt = async (): Promise<RobustError | undefined> => {
       const prepared = await this.#prepareWill(due, inTransaction);
       if (prepared instanceof RobustError) return prepared;
       // publishing the will deletes it, so a crash would lose the copies if they came later
-      if (!inTransaction && !hasStoredCopies) await prepared?.finish?.();
-      hasStoredCopies = !inTransaction;
+      const failure = await prepared?.storeRest?.(answers);
+      if (failure !== undefined) return failure;
       const refusal = await this.#runWill(due, prepared);
-      if (refusal === undefined && inTransaction) await prepared?.finish?.();
+      if (refusal === undefined) prepared?.published?.(answers);
       if (!prepared?.copies?.length || refusal === undefined) return refusal;
       if (refusal.retryable && refusal.code !== 'QUEUE_FULL') return refusal;
       // an AMQP queue that refuses its copy must not keep the will from the other receivers

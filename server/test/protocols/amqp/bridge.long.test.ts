@@ -7,6 +7,7 @@ import { startNode } from '@robustmq/server';
 import rhea from 'rhea';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Target } from '../../../../brokers/common/src/state/target.ts';
+import { Wills } from '../../../../brokers/mqtt/src/wills.ts';
 import { Peer } from '../../../../brokers/mqtt/test/peer.ts';
 import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
 import { freePorts } from '../../../../test/support/free-port.ts';
@@ -422,6 +423,38 @@ test("a clean session's will reaches a queue whose store was failing", () =>
     expect(await subscriber.atLeast(1)).toEqual(['will']);
     expect(await drainQueue(channel, 'q')).toEqual(['will']);
   }));
+
+test.each([
+  ['a persistent session', PERSISTENT_SESSION, false],
+  ['a clean session', {}, false],
+  ['a clean session on a node that is stopping', {}, true],
+])('the will of %s stays stored until a queue outside its transaction has it', (_, session, isStopping) =>
+  withBridge(async (node, channel) => {
+    await declareAndBind(channel, 'q', 'a.*', { maxLength: 5, arguments: { 'x-overflow': 'reject-publish-dlx' } });
+    await declareAndBind(channel, 'memory', 'a.*', { exclusive: true });
+    const subscriber = await mqttOn(node, 's', { filter: 'a/+' });
+    const will = { topic: 'a/w', payload: Buffer.from('will'), qos: 1 };
+    const device = await mqttOn(node, 'd', { ...session, will });
+    const outage = new StorageError('NODE_DOWN', 'the store is down', { outcome: 'none' });
+    const [{ publish: append }, { publish: publishWill }] = [Publisher.prototype, Wills.prototype];
+    let attempts = 0;
+    onTestFinished(() => vi.restoreAllMocks());
+    vi.spyOn(Publisher.prototype, 'publish').mockImplementation(function (...args) {
+      const [shard, , , sink, token, name] = args;
+      const fails = shard.topic.name === 'q' && attempts++ === 0;
+      return fails ? sink.published(token, outage, name) : append.apply(this, args);
+    });
+    vi.spyOn(Wills.prototype, 'publish').mockImplementation(function (...args) {
+      this.isStopping = isStopping;
+      return publishWill.apply(this, args);
+    });
+    device.drop();
+    expect(await subscriber.take(1)).toEqual(['will']);
+    expect(await drainQueue(channel, 'q')).toEqual(['will']);
+    // the session's owner does not know which queues the stopping node has reached
+    expect(await drainQueue(channel, 'memory')).toEqual(isStopping ? ['will', 'will'] : ['will']);
+  }),
+);
 
 test('the delayed copy of a QoS 2 message is stored once, however often the message is sent', () =>
   withBridge(async (node, channel) => {
