@@ -58,6 +58,20 @@ async function open({ overrides = {}, segments = 4 } = {}) {
   return site;
 }
 
+/** Every read that begins at or before this offset of its segment fails, until the mock is restored. */
+async function damage({ world }, offset) {
+  const { rows, environment } = (await world.shard()).log;
+  const { id } = rows.find(({ end }) => offset < end);
+  const use = environment.readers.use.bind(environment.readers);
+  const damaged = (reader) => ({
+    read: (from, options) =>
+      from <= offset ? Promise.reject(new StorageError('CORRUPT', 'wrong checksum')) : reader.read(from, options),
+  });
+  return vi
+    .spyOn(environment.readers, 'use')
+    .mockImplementation((key, open, run) => use(key, open, (reader) => run(key === id ? damaged(reader) : reader)));
+}
+
 const wanting = (...offsets) => ({
   from: 0,
   wants: (record) => (offsets.includes(Number(keyOf(record))) ? 'device' : undefined),
@@ -112,6 +126,18 @@ describe('the built-in retention', () => {
     ingest.mockRestore();
     await site.maintain();
     expect(await site.offsets()).toEqual([12, 25]);
+  });
+
+  test('keeps a damaged segment that a reader may be owed, names the reader, and frees the others', async () => {
+    const site = await open();
+    site.claims = [wanting(12, 37)];
+    const mock = await damage(site, 19);
+    await site.maintain(9);
+    expect(site.held()).toEqual(['r', 'device']);
+    mock.mockRestore();
+    expect(await site.offsets()).toEqual([...range(10, 20), 37]);
+    await site.maintain();
+    expect([await site.offsets(), site.held()]).toEqual([[12, 37], ['device']]);
   });
 
   test('keeps the wanted records below a queue, and all from the queue on', async () => {
@@ -216,6 +242,21 @@ describe('a written retention', () => {
       [22 - left.length, ['device', 'r']],
     ]);
     warn.mockRestore();
+  });
+
+  test('deletes a damaged segment, and still tells every reader of the other records that it loses', async () => {
+    const site = await open({ overrides: { retention: { ms: DAY } } });
+    const told = [];
+    const lose = async (records) => {
+      for await (const record of records) told.push(textOf(record));
+    };
+    site.claims = [
+      { ...wanting(3, 27), lose },
+      { ...wanting(35), lose },
+    ];
+    await damage(site, 19);
+    await site.maintain(2);
+    expect([await site.offsets(), told]).toEqual([[], ['3', '27', '35']]);
   });
 
   test('waits until its readers can be told, unless the disk is full', async () => {

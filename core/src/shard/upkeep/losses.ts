@@ -3,9 +3,10 @@ import type { StoredRecord } from '../../batch/records.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
 import { Pace } from '../../runtime/async/pace.ts';
 import type { LogView } from '../log-view.ts';
+import { readableChunks, type Source } from '../read/readable.ts';
+import { useSegment } from '../read/reading.ts';
 import { batchesIn, messagesIn, readerOwed } from '../readers/claims.ts';
 import type { CountedClaim } from '../readers/readers.ts';
-import { readRows } from './rewrite.ts';
 
 const MAX_LOGGED_READERS = 5;
 
@@ -54,7 +55,7 @@ async function* owedRecords(
 ): AsyncGenerator<StoredRecord> {
   const pace = new Pace(log.environment.clock);
   const from = Math.max(claim.from, log.logStart);
-  for await (const chunk of readRows(log, rows, { from }))
+  for await (const chunk of readableParts(log, rows, from))
     for (const batch of batchesIn(chunk))
       for (const record of await messagesIn(batch)) {
         const reader = record.offset < from ? undefined : readerOwed([claim], record);
@@ -64,4 +65,14 @@ async function* owedRecords(
         found(reader);
         yield record;
       }
+}
+
+/** Damage must not keep the readers from hearing of the other records. */
+async function* readableParts(log: LogView, rows: readonly SegmentRow[], from: number): AsyncGenerator<Uint8Array> {
+  for (const row of rows) {
+    const { base, end } = row;
+    const read: Source['read'] = (at, options) => useSegment(log, row, (reader) => reader.read(at, options));
+    for await (const { bytes } of readableChunks([{ base, end, read }], { base: Math.max(base, from), end }))
+      yield bytes;
+  }
 }

@@ -11,6 +11,7 @@ import type { SegmentRow } from '../../chain/chain.ts';
 import { Pace } from '../../runtime/async/pace.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { isStorageError } from '../../runtime/errors.ts';
+import { isDamage } from '../failure.ts';
 import type { LogView } from '../log-view.ts';
 import { isPinned } from '../pins.ts';
 import { batchesIn, type Claim, messagesIn, readerOwed } from '../readers/claims.ts';
@@ -49,13 +50,30 @@ export async function keepOnlyWanted(
     bytesByReader.set(name, bytes + (bytesByReader.get(name) ?? 0));
     sample = record;
   };
-  for await (const batch of wantedBatches(log, readRows(log, [row], {}), claims, count)) keptBytes += batch.length;
+  try {
+    for await (const batch of wantedBatches(log, readRows(log, [row], {}), claims, count)) keptBytes += batch.length;
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    return keepDamaged(log, row, claims, error);
+  }
   if (sample === undefined && isFirst) return undefined;
   const isWorthIt = keptBytes <= row.bytes * (1 - MIN_FREED_SHARE) && mayThin(log, row);
   const isPostponed = isWorthIt && !(await replaceWithWanted(log, row, claims));
   const { id, bytes } = log.rows.find(({ base }) => base === row.base) ?? row;
   const dueAt = clock.monotonic() + bytes / (isPostponed ? RETRY_BYTES_PER_MS : RECHECK_BYTES_PER_MS);
   return { id, bytesByReader, check: { dueAt, sample: sample && withoutValue(sample) } };
+}
+
+/** Its records may be owed, and the operator may put them back. The segments around it are still freed. */
+function keepDamaged(log: LogView, { id, bytes, end }: SegmentRow, claims: readonly Claim[], err: unknown): Kept {
+  const { clock, logger } = log.environment;
+  logger.warn(
+    { shard: log.where, segment: id, err },
+    'an expired segment is damaged, and stays because readers may be owed its records. Put its data back, or run: robust-server topic recover TOPIC --accept-loss',
+  );
+  const reader = claims.find(({ from }) => from < end)?.reader ?? OTHER_READERS;
+  const dueAt = clock.monotonic() + bytes / RETRY_BYTES_PER_MS;
+  return { id, bytesByReader: new Map([[reader, bytes]]), check: { dueAt, sample: undefined } };
 }
 
 /** A failure must not keep the caller from deleting other segments, which may be what makes room for this copy. */
