@@ -7,7 +7,7 @@ import { settingsOfPolicy } from '../settings/settings.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import { exceededLimitWarnings, storedBatchWarnings } from '../topics/batch-limits.ts';
 import { checkPolicy } from '../topics/check-policy.ts';
-import { listOfTopics, refuseRiskyPolicy } from '../topics/policy-risks.ts';
+import { listOfTopics, policyRisks, refuseRisks } from '../topics/policy-risks.ts';
 import { RecordedRules } from '../topics/recorded-rules.ts';
 import type { TopicRow, TopicTable } from '../topics/table.ts';
 import type { PolicyOptions } from './interface.ts';
@@ -57,7 +57,7 @@ export class StoragePolicy {
   }
 
   #refuseRiskyPolicy(rows: Iterable<TopicRow>, to: TopicPolicy): void {
-    refuseRiskyPolicy(rows, { from: this.#table.policy, to }, this.#environment.engines);
+    refuseRisks(policyRisks(rows, { from: this.#table.policy, to }, this.#environment.engines));
   }
 
   apply(policy: TopicPolicy): void {

@@ -32,23 +32,32 @@ const BUILT_IN: Readonly<Record<string, unknown>> = {
 const RELOAD_HINT =
   'Correct the rules, or change these topics first with `robust-server topic alter`. To apply the rules as they are, pass --accept-data-loss to `cluster rules --apply` in a cluster, or to `start` on a single node';
 
-/** @throws RULES_RISK_DATA */
-export function refuseRiskyPolicy(
+export interface PolicyRisk {
+  readonly topic: Topic;
+  /** The topic's name, and what would change. */
+  readonly text: string;
+}
+
+export function policyRisks(
   rows: Iterable<TopicRow>,
   change: { readonly from: TopicPolicy; readonly to: TopicPolicy },
   engines: ReadonlyMap<string, EngineInstance>,
-  hint: string = RELOAD_HINT,
-): void {
-  const risks: string[] = [];
+): PolicyRisk[] {
+  const risks: PolicyRisk[] = [];
   const [from, to] = [policyFor(change.from, engines), policyFor(change.to, engines)];
   for (const row of rows) {
     const [before, after] = [topicOf(row, from), topicOf(row, to)];
     const risk = weakerStorage(before.settings, after.settings, engines) ?? lostProtection(before, after);
-    if (risk !== undefined) risks.push(`${row.name} (${risk})`);
+    if (risk !== undefined) risks.push({ topic: before, text: `${row.name} (${risk})` });
   }
+  return risks;
+}
+
+/** @throws RULES_RISK_DATA if there are any */
+export function refuseRisks(risks: readonly PolicyRisk[], hint: string = RELOAD_HINT): void {
   if (risks.length === 0) return;
-  const message = `the new rules put records of existing topics at risk: ${listOfTopics(risks)}`;
-  throw new RobustError('RULES_RISK_DATA', message, { hint });
+  const topics = listOfTopics(risks.map(({ text }) => text));
+  throw new RobustError('RULES_RISK_DATA', `the new rules put records of existing topics at risk: ${topics}`, { hint });
 }
 
 export function listOfTopics(topics: readonly string[]): string {

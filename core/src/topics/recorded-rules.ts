@@ -3,11 +3,14 @@
  * rules that it runs with, so that the next start can refuse new ones as a reload does.
  */
 import { isDeepStrictEqual } from 'node:util';
+import type { Topic } from '../adapter.ts';
+import { headCodec, headKey, isUnsealed } from '../chain/chain.ts';
+import { readChains, readHeads } from '../chain/read-chains.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { Loop } from '../runtime/async/loop.ts';
 import type { TopicPolicy } from '../settings/policy.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
-import { refuseRiskyPolicy } from './policy-risks.ts';
+import { listOfTopics, type PolicyRisk, policyRisks, refuseRisks } from './policy-risks.ts';
 import type { TopicTable } from './table.ts';
 
 /** Snapshots leave this row out. */
@@ -24,10 +27,23 @@ const codec: RowCodec<{ readonly policies: readonly TopicPolicy[] }> = rowCodec(
 
 type Environment = Pick<ShardEnvironment, 'meta' | 'engines' | 'clock' | 'random' | 'logger'>;
 
-/** @throws RULES_RISK_DATA if the table's policy puts a topic at risk, compared with the one that the node last had */
+/**
+ * An empty topic has nothing to lose, since no client can write before the start.
+ * @throws RULES_RISK_DATA if the table's policy puts records at risk, compared with the one that the node last had
+ */
 export async function refuseRiskyStart(environment: Environment, table: TopicTable): Promise<void> {
-  for (const from of await recordedPolicies(environment))
-    refuseRiskyPolicy(table.rows(), { from, to: table.policy }, environment.engines, START_HINT);
+  const { engines, logger } = environment;
+  for (const from of await recordedPolicies(environment)) {
+    const risks = policyRisks(table.rows(), { from, to: table.policy }, engines);
+    const withRecords: PolicyRisk[] = [];
+    for (const risk of risks) if (await mayHaveRecords(environment, risk.topic)) withRecords.push(risk);
+    refuseRisks(withRecords, START_HINT);
+    if (risks.length > 0)
+      logger.warn(
+        { topics: listOfTopics(risks.map(({ text }) => text)) },
+        'the new rules protect the future records of empty topics less than the previous rules did',
+      );
+  }
 }
 
 export class RecordedRules {
@@ -65,6 +81,17 @@ export class RecordedRules {
     if (isDeepStrictEqual(policies, await recordedPolicies(this.#environment))) return;
     await meta.commit({ id: random.uuid(), puts: [{ key: KEY, value: codec.encode({ policies }) }] });
   }
+}
+
+/** After a crash, only its recovery can tell whether an open segment has records. */
+async function mayHaveRecords({ meta }: Environment, topic: Topic): Promise<boolean> {
+  const indexes = Array.from({ length: topic.shards }, (_, index) => index);
+  const heads = await readHeads(meta, topic, indexes);
+  return [...(await readChains(meta, topic, indexes))].some(([index, rows]) => {
+    const head = heads.get(headKey(topic.id, index));
+    const logStart = head === undefined ? 0 : headCodec.decode(head.value, head.key).logStart;
+    return rows.some((row) => isUnsealed(row) || (row.state === 'SEALED' && row.bytes > 0 && row.end > logStart));
+  });
 }
 
 async function recordedPolicies({ meta }: Environment): Promise<readonly TopicPolicy[]> {

@@ -1,7 +1,7 @@
 /** A single node does not start with rules that a reload would refuse. */
 import { silentLogger } from '@robustmq/core';
 import { type RunningNode, startNode } from '@robustmq/server';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { freePort } from '../../../../test/support/free-port.ts';
 import { run, withNodes } from '../../support/engine-nodes.ts';
 
@@ -43,10 +43,22 @@ test('a start without the rule that kept records is refused and deletes nothing,
     expect((await restart([short, TYPO])).storage.topic('orders').settings.retention.ms).toBe(1);
   }));
 
+test('a topic without records stops no start, whether it never had any or has been purged', () =>
+  withRestarts(async (restart) => {
+    const node = await restart([KEEP]);
+    await run(node, 'topic create orders');
+    await run(node, 'pub orders.old one');
+    await node.storage.shard(node.storage.topic('orders.old'), 0).trim(1);
+    const warn = vi.fn();
+    const logger = { ...silentLogger, warn, child: () => logger };
+    expect(daysOf(await restart([TYPO], { logger }), 'orders')).toBe(7);
+    expect(warn).toHaveBeenCalledWith({ topics: expect.stringContaining('orders (retention.ms') }, expect.any(String));
+  }));
+
 test('the same rules start once the topics at risk are altered or deleted', () =>
   withRestarts(async (restart) => {
     const node = await restart([KEEP]);
-    for (const name of ['orders', 'orders.old']) await run(node, `topic create ${name}`);
+    for (const name of ['orders', 'orders.old']) await run(node, `pub ${name} one`);
     await node.storage.alterTopic('orders', { retention: { ms: 30 * DAY_MS } });
     await node.storage.deleteTopic('orders.old');
     expect(daysOf(await restart([TYPO]), 'orders')).toBe(30);
@@ -57,7 +69,7 @@ test.each([
   ['cleanup', '{ match: other, cleanup: compact }'],
 ])("a start that puts a topic's %s at risk is refused", (setting, rule) =>
   withRestarts(async (restart) => {
-    await run(await restart(['topics=[{ match: state, cleanup: compact }]']), 'topic create state');
+    await run(await restart(['topics=[{ match: state, cleanup: compact }]']), 'pub state one --key k');
     await expect(restart([`topics=[${rule}]`])).rejects.toMatchObject(refusal(`state (${setting}`));
   }),
 );
@@ -68,7 +80,7 @@ test.each([
   ['cleanup', 'defaults.cleanup=compact'],
 ])('a start or reload without the defaults that kept records is refused for %s (%s)', (setting, written) =>
   withRestarts(async (restart, reload) => {
-    await run(await restart([written]), 'topic create orders');
+    await run(await restart([written]), 'pub orders one --key k');
     await expect(reload([])).rejects.toMatchObject({ code: 'RULES_RISK_DATA' });
     await expect(restart()).rejects.toMatchObject(refusal(`orders (${setting} would fall back`));
     expect(daysOf(await restart([written, 'defaults.retention=30d']), 'orders')).toBe(30);
@@ -77,7 +89,7 @@ test.each([
 
 test('rules that a reload added are protected too, and an explicit limit is no risk', () =>
   withRestarts(async (restart, reload) => {
-    await run(await restart(), 'topic create orders');
+    await run(await restart(), 'pub orders one');
     await reload([KEEP]);
     await expect(restart()).rejects.toMatchObject(refusal('orders ('));
     expect(daysOf(await restart([KEEP.replace('365d', '1d')]), 'orders')).toBe(1);
@@ -85,7 +97,7 @@ test('rules that a reload added are protected too, and an explicit limit is no r
 
 test('a cluster is not created from the node with such rules, until the operator accepts them', () =>
   withRestarts(async (restart) => {
-    await run(await restart([KEEP]), 'topic create orders');
+    await run(await restart([KEEP]), 'pub orders one');
     const [sets, begin] = [[TYPO, `meta.port=${await freePort()}`], { kind: 'init' }];
     for (let attempt = 0; attempt < 2; attempt++)
       await expect(restart(sets, { begin })).rejects.toMatchObject(refusal('orders ('));
