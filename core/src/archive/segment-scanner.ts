@@ -39,7 +39,8 @@ export class SegmentScanner {
   followsTransactions(segment: ArchivedSegment): Promise<boolean> {
     return this.#unlessUnreadable(segment, async (reader) => {
       const state = await withReader(reader.openReader(segment.place), (opened) => opened.state());
-      return ShardState.decode(state, segment.id).producers.encodeEndedTransactions().length > 0;
+      const producers = ShardState.decode(state, segment.id).describe(undefined);
+      return producers.some(({ endedTransaction }) => endedTransaction > 0);
     });
   }
 

@@ -19,7 +19,7 @@ import { isStorageError, StorageError } from '../runtime/errors.ts';
 import type { Clock } from '../runtime/world.ts';
 import type { ShardCounters } from '../shard/environment.ts';
 import { asStorageError } from '../shard/failure.ts';
-import { REMEMBERED_BATCHES } from '../shard/state/producers.ts';
+import { REMEMBERED_BATCHES } from '../shard/state/producer.ts';
 
 /** Bytes per shard that this node may have queued or in flight. */
 const WINDOW_BYTES = 4 * 1024 * 1024;

@@ -178,7 +178,7 @@ class Chain {
           if (header.leaderEpoch > (epochs.at(-1)?.epoch ?? -1))
             epochs.push({ epoch: header.leaderEpoch, base: epochs.length === 0 ? base : header.baseOffset });
           next = nextOffset(header);
-          stats.addAborted(this.#state.apply(header, chunk, at, now));
+          stats.addAborted(this.#state.replay(header, chunk, at, now));
           stats.add(header, chunk, at, row.appendMaxTs);
           if (!isControl(header)) this.#noteAmendments(chunk.subarray(at, at + header.bytes));
         },

@@ -1,7 +1,23 @@
 import { type BatchHeader, isTransactional } from '../../batch/header.ts';
 import { StorageError } from '../../runtime/errors.ts';
+import type { Clock } from '../../runtime/world.ts';
 import { MAX_OPEN_TRANSACTIONS } from './open-transactions.ts';
 import type { ShardState } from './shard-state.ts';
+
+/** @throws BACKPRESSURE if the shard could remember the batch only by forgetting a producer that may still retry */
+export function checkRoom(
+  producerId: number,
+  pending: number,
+  clock: Clock,
+  { producers, transactions }: ShardState,
+  shard: { readonly where: string },
+): void {
+  if (producers.hasRoomFor(producerId, pending, clock, transactions)) return;
+  throw new StorageError('BACKPRESSURE', `${producers.size} idempotent producers have just written to this shard`, {
+    where: shard.where,
+    hint: 'Reuse producers, or add partitions',
+  });
+}
 
 /** Checks a producer's new batch against the shard's transaction state. @throws TRANSACTION_STATE, BACKPRESSURE */
 export function checkTransaction(

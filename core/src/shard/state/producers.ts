@@ -7,15 +7,24 @@
 import type { ProducerState } from '../../adapter.ts';
 import type { BatchHeader } from '../../batch/header.ts';
 import { isControl, nextOffset } from '../../batch/header.ts';
+import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { StorageError } from '../../runtime/errors.ts';
+import type { Clock } from '../../runtime/world.ts';
+import { OlderProducers } from './older-producers.ts';
 import type { OpenTransactions } from './open-transactions.ts';
+import {
+  BASE,
+  FIELDS,
+  FIRST_SEQUENCE,
+  LAST_SEQUENCE,
+  NEXT,
+  type Producer,
+  REMEMBERED_BATCHES,
+  SEQUENCE_MODULUS,
+} from './producer.ts';
 
-export const REMEMBERED_BATCHES = 5;
-/**
- * Maximum producers per shard. Beyond that, the longest idle ones are evicted. Bounds the encoded state to about 600
- * KB.
- */
-export const MAX_PRODUCERS = 5000;
+/** This many of the producers that wrote last are kept unpacked. They encode to at most 155 KB. */
+const MAX_RECENT = 1000;
 /** A producer that has been idle for this long is forgotten. */
 export const PRODUCER_IDLE_MS: number = 24 * 60 * 60 * 1000;
 
@@ -25,25 +34,6 @@ const MAX_UNORDERED = 64;
 /** Where a batch is in its producer's sequence. */
 export type Sequenced = Pick<BatchHeader, 'producerId' | 'producerEpoch' | 'baseSequence' | 'lastOffsetDelta'>;
 
-/** A remembered batch is these four numbers. One flat array has fewer cache misses than five objects. */
-const FIRST_SEQUENCE = 0;
-const LAST_SEQUENCE = 1;
-const BASE = 2;
-const NEXT = 3;
-const FIELDS = 4;
-
-interface Producer {
-  epoch: number;
-  /** The remembered batches, oldest first. */
-  batches: number[];
-  /** Of the newest batch, or -1. */
-  lastSequence: number;
-  /** Wall time of the append, or of the recovery that replayed the log. */
-  lastSeen: number;
-  /** The number of its newest transaction that has a marker in this shard, in any epoch. 0 if there is none. */
-  ended: number;
-}
-
 export type SequenceVerdict =
   { readonly kind: 'new' } | { readonly kind: 'duplicate'; readonly base: number; readonly next: number };
 
@@ -51,14 +41,27 @@ export const NEW_BATCH: SequenceVerdict = { kind: 'new' };
 
 export class Producers {
   readonly #producers = new Map<number, Producer>();
+  /** Created lazily, since there may be many shards and most have few producers. */
+  #older: OlderProducers | undefined;
 
   get size(): number {
-    return this.#producers.size;
+    return this.#producers.size + (this.#older?.size ?? 0);
+  }
+
+  /**
+   * Whether a batch of this producer can be remembered without forgetting a producer that may still retry.
+   * @param pending the number of producers with batches that are dispatched but not committed
+   */
+  hasRoomFor(producerId: number, pending: number, clock: Clock, open: OpenTransactions): boolean {
+    if (this.#producers.has(producerId) || this.size + pending < MAX_RECENT) return true;
+    this.#older ??= new OlderProducers();
+    this.#older.makeRoom(deletionTime(clock), open);
+    return this.#older.hasRoomFor(producerId, pending);
   }
 
   /** @throws SEQUENCE_GAP, PRODUCER_FENCED */
   check(header: Sequenced): SequenceVerdict {
-    const known = this.#producers.get(header.producerId);
+    const known = this.#get(header.producerId);
     if (known === undefined) return NEW_BATCH; // forgotten or never seen: nothing to compare with (KIP-360)
     if (header.producerEpoch > known.epoch) return checkStartsAtZero(header);
     if (header.producerEpoch < known.epoch) throw producerFencedError(header, known.epoch);
@@ -69,7 +72,7 @@ export class Producers {
   apply(header: BatchHeader, now: number, open?: OpenTransactions): void {
     if (header.producerId < 0) return;
     const { producerId, producerEpoch } = header;
-    let producer = this.#producers.get(producerId);
+    let producer = this.#producers.get(producerId) ?? this.#takeOlder(producerId);
     if (producer === undefined || producer.epoch !== producerEpoch) {
       producer = { epoch: producerEpoch, batches: [], lastSequence: -1, lastSeen: now, ended: producer?.ended ?? 0 };
       this.#producers.set(producerId, producer);
@@ -81,43 +84,51 @@ export class Producers {
     producer.lastSeen = now;
     // a transaction marker has no sequence; a higher epoch in it fences later batches of the older epoch
     if (!isControl(header)) remember(producer, header);
-    if (this.#producers.size > MAX_PRODUCERS)
-      for (const idlest of this.#producers.keys())
-        if (open?.firstOf(idlest) === undefined) {
-          this.#producers.delete(idlest);
-          break;
-        }
+    if (this.#producers.size > MAX_RECENT) this.#packIdlest(now, open);
   }
 
   expire(now: number, open?: OpenTransactions): void {
     for (const [id, { lastSeen }] of this.#producers)
       if (lastSeen <= now - PRODUCER_IDLE_MS && open?.firstOf(id) === undefined) this.#producers.delete(id);
+    this.#older?.expire(now - PRODUCER_IDLE_MS, open);
   }
 
   /** The newest epoch seen for the producer, or `undefined` if the producer is unknown. */
   epochOf(producerId: number): number | undefined {
-    return this.#producers.get(producerId)?.epoch;
+    return this.#get(producerId)?.epoch;
   }
 
   lastEndedTransactionOf(producerId: number): number {
-    return this.#producers.get(producerId)?.ended ?? 0;
+    return this.#get(producerId)?.ended ?? 0;
   }
 
+  /** Call it right after {@link apply} of the marker. */
   recordEndedTransaction(producerId: number, transaction: number): void {
     const producer = this.#producers.get(producerId);
     if (producer !== undefined) producer.ended = Math.max(producer.ended, transaction);
   }
 
   describe(only: number | undefined): Omit<ProducerState, 'openFrom'>[] {
-    return (only === undefined ? [...this.#producers.keys()] : [only]).flatMap((producerId) => {
-      const producer = this.#producers.get(producerId);
+    const ids = only === undefined ? [...(this.#older?.ids() ?? []), ...this.#producers.keys()] : [only];
+    return ids.flatMap((producerId) => {
+      const producer = this.#get(producerId);
       if (producer === undefined) return [];
       const { epoch: producerEpoch, ended: endedTransaction, lastSeen, lastSequence } = producer;
       return { producerId, producerEpoch, lastSeen, endedTransaction, lastSequence };
     });
   }
 
-  /** Per producer that has ended a numbered transaction: id i64, number i64. */
+  /** Empty if all producers are recent. */
+  encodeOlder(): Uint8Array {
+    return this.#older?.encode() ?? new Uint8Array(0);
+  }
+
+  /** @throws as {@link decode} */
+  decodeOlder(bytes: Buffer): void {
+    this.#older = OlderProducers.decode(bytes);
+  }
+
+  /** Per recent producer that has ended a numbered transaction: id i64, number i64. */
   encodeEndedTransactions(): Uint8Array {
     const all = [...this.#producers].filter(([, { ended }]) => ended > 0);
     const bytes = Buffer.alloc(all.length * 16);
@@ -133,8 +144,8 @@ export class Producers {
   }
 
   /**
-   * count u32, then per producer: id i64, epoch i16, last seen i64, batches u8, and per batch first i32, last i32, base
-   * i64, next i64.
+   * count u32, then per recent producer: id i64, epoch i16, last seen i64, batches u8, and per batch first i32, last
+   * i32, base i64, next i64.
    */
   encode(): Uint8Array {
     let batches = 0;
@@ -177,11 +188,34 @@ export class Producers {
     }
     return producers;
   }
+
+  #get(producerId: number): Producer | undefined {
+    return this.#producers.get(producerId) ?? this.#older?.get(producerId);
+  }
+
+  /** Makes an older producer a recent one. */
+  #takeOlder(producerId: number): Producer | undefined {
+    const producer = this.#older?.get(producerId);
+    if (producer === undefined) return undefined;
+    this.#older?.delete(producerId);
+    this.#producers.set(producerId, producer);
+    return producer;
+  }
+
+  #packIdlest(now: number, open: OpenTransactions | undefined): void {
+    this.#older ??= new OlderProducers();
+    for (const [id, producer] of this.#producers) {
+      if (this.#producers.size <= MAX_RECENT) break;
+      this.#producers.delete(id);
+      this.#older.add(id, producer);
+    }
+    this.#older.makeRoom(now, open);
+  }
 }
 
 /** Checks the sequence of a batch of a known epoch. If no batch is remembered, any sequence is accepted. */
 function checkSequence(header: Sequenced, known: Producer): SequenceVerdict {
-  const expected = (known.lastSequence + 1) % 2 ** 31;
+  const expected = (known.lastSequence + 1) % SEQUENCE_MODULUS;
   const { batches } = known;
   if (header.baseSequence === expected || batches.length === 0) return NEW_BATCH;
   const last = lastSequence(header);
@@ -223,5 +257,5 @@ function remember(producer: Producer, header: BatchHeader): void {
 }
 
 export function lastSequence(header: Sequenced): number {
-  return (header.baseSequence + header.lastOffsetDelta) % 2 ** 31;
+  return (header.baseSequence + header.lastOffsetDelta) % SEQUENCE_MODULUS;
 }

@@ -11,6 +11,7 @@ import { transactionOf } from '../../batch/transactions/control-batch.ts';
 import { MAX_STATE_BYTES } from '../../engine.ts';
 import { StorageError } from '../../runtime/errors.ts';
 import { unpooledCopy } from '../../runtime/unpooled-copy.ts';
+import { RETRY_WINDOW_MS } from './older-producers.ts';
 import { OpenTransactions } from './open-transactions.ts';
 import { Producers } from './producers.ts';
 
@@ -18,6 +19,7 @@ const VERSION = 1;
 const PRODUCERS_TAG = 1;
 const TRANSACTIONS_TAG = 2;
 const ENDED_TRANSACTIONS_TAG = 3;
+const OLDER_PRODUCERS_TAG = 4;
 
 export class ShardState {
   readonly producers: Producers;
@@ -32,12 +34,26 @@ export class ShardState {
    * Applies the committed batch at position `at`. Called once per batch, in offset order.
    * @returns the transaction that the batch aborted, if any
    */
-  apply(header: BatchHeader, bytes: Uint8Array, at: number, now: number): AbortedTransaction | undefined {
+  apply(
+    header: BatchHeader,
+    bytes: Uint8Array,
+    at: number,
+    now: number,
+    seenAt: number = now,
+  ): AbortedTransaction | undefined {
     const aborted = this.transactions.apply(header, bytes, at, now);
-    this.producers.apply(header, now, this.transactions);
+    this.producers.apply(header, seenAt, this.transactions);
     if (isControl(header) && isTransactional(header))
       this.producers.recordEndedTransaction(header.producerId, transactionOf(bytes, at));
     return aborted;
+  }
+
+  /**
+   * Like {@link apply}, for a batch whose time of append is unknown. Its timestamp comes from the client and may be years
+   * old, so it decides only whether the producer may make room for a new one, and not whether it expires.
+   */
+  replay(header: BatchHeader, bytes: Uint8Array, at: number, now: number): AbortedTransaction | undefined {
+    return this.apply(header, bytes, at, now, Math.min(now, Math.max(now - RETRY_WINDOW_MS, header.maxTimestamp)));
   }
 
   describe(only: number | undefined): ProducerState[] {
@@ -59,6 +75,8 @@ export class ShardState {
     if (this.transactions.size > 0) add(TRANSACTIONS_TAG, this.transactions.encode());
     const ended = this.producers.encodeEndedTransactions();
     if (ended.length > 0) add(ENDED_TRANSACTIONS_TAG, ended);
+    const older = this.producers.encodeOlder();
+    if (older.length > 0) add(OLDER_PRODUCERS_TAG, older);
     const encoded = Buffer.concat(parts);
     if (encoded.length > MAX_STATE_BYTES) throw new Error(`the state snapshot is too large: ${encoded.length} bytes`);
     // engines may keep it for as long as the segment is open
@@ -88,6 +106,7 @@ export class ShardState {
         if (bytes[at] === PRODUCERS_TAG) producers = Producers.decode(section);
         if (bytes[at] === TRANSACTIONS_TAG) transactions = OpenTransactions.decode(section);
         if (bytes[at] === ENDED_TRANSACTIONS_TAG) producers.decodeEndedTransactions(section);
+        if (bytes[at] === OLDER_PRODUCERS_TAG) producers.decodeOlder(section);
         at += 5 + length;
       }
       return new ShardState(producers, transactions);

@@ -61,6 +61,11 @@ export class AppendQueue {
     return (this.#overdue?.size ?? 0) > 0;
   }
 
+  /** At least the number of producers with batches that are dispatched but not committed. */
+  get maxPendingProducers(): number {
+    return this.#sequences?.maxProducers ?? 0;
+  }
+
   get isEmpty(): boolean {
     return this.#waiting.length + this.#inflight + this.#refused.length + this.#unknown.length === 0;
   }

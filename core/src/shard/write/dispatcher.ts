@@ -19,7 +19,7 @@ import { asStorageError } from '../failure.ts';
 import type { LogState } from '../log-state.ts';
 import type { WaitSet } from '../read/waiter.ts';
 import { isStore } from '../space-shortage.ts';
-import { checkTransaction } from '../state/admission.ts';
+import { checkRoom, checkTransaction } from '../state/admission.ts';
 import { endingFor } from '../state/ending.ts';
 import { NEW_BATCH } from '../state/producers.ts';
 import type { AppendEntry } from './append-entry.ts';
@@ -274,8 +274,10 @@ export class Dispatcher implements Dispatchable {
   /** @throws SEQUENCE_GAP, PRODUCER_FENCED, TRANSACTION_STATE, BACKPRESSURE */
   #checkProducer(entry: AppendEntry): ReturnType<AppendQueue['judge']> {
     const verdict = this.queue.judge(entry, this.#state.derived.producers);
-    if (verdict.kind === 'new' && entry.producerId >= 0)
-      checkTransaction(entry, entry.extras?.transaction, this.#state.derived, this.#host);
+    if (verdict.kind !== 'new' || entry.producerId < 0) return verdict;
+    const { derived } = this.#state;
+    checkTransaction(entry, entry.extras?.transaction, derived, this.#host);
+    checkRoom(entry.producerId, this.queue.maxPendingProducers, this.#host.environment.clock, derived, this.#host);
     return verdict;
   }
 
@@ -347,7 +349,10 @@ export class Dispatcher implements Dispatchable {
     let i = 0;
     for (const batch of entry.batches) {
       const header = peekHeader(batch);
-      open.stats.addAborted(this.#state.derived.apply(header, batch, 0, now));
+      const { derived } = this.#state;
+      open.stats.addAborted(
+        entry.isCopy ? derived.replay(header, batch, 0, now) : derived.apply(header, batch, 0, now),
+      );
       open.stats.add(header, batch, 0, entry.extras?.dates?.[i++] ?? now);
     }
     if (open.stats.aborted.length >= MAX_ABORTED) open.mustRoll = true;

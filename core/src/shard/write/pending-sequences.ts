@@ -1,4 +1,5 @@
 import { StorageError } from '../../runtime/errors.ts';
+import { SEQUENCE_MODULUS } from '../state/producer.ts';
 import {
   checkStartsAtZero,
   lastSequence,
@@ -11,8 +12,6 @@ import {
 } from '../state/producers.ts';
 import type { AppendEntry } from './append-entry.ts';
 
-/** Sequence numbers wrap around at this value. */
-const SEQUENCE_MODULUS = 2 ** 31;
 /** The maximum number of producers per shard that are tracked as having to retry a rejected batch. */
 const MAX_EXPECTED = 1000;
 const MAX_LISTED = 16;
@@ -54,6 +53,11 @@ export class PendingSequences {
     const before = committed.check(header);
     if (before.kind === 'duplicate') return before;
     throw sequenceGapError(header, expected);
+  }
+
+  /** At least the number of producers with pending batches. */
+  get maxProducers(): number {
+    return MAX_LISTED + (this.#others?.size ?? 0);
   }
 
   isPending(producerId: number): boolean {

@@ -259,8 +259,7 @@ export async function replaySegment(
     from: checkpointState?.at ?? range.from,
     end: range.end,
   })) {
-    // use this node's time: record timestamps come from clients and may be years old
-    stats.addAborted(state.apply(header, bytes, at, now));
+    stats.addAborted(state.replay(header, bytes, at, now));
     stats.add(header, bytes, at, now);
   }
   return { state, stats };
@@ -289,7 +288,7 @@ async function replayReadable(
   for await (const { base, end: chunkEnd, bytes } of readableChunks([source], source)) {
     skipTo(base);
     forEachBatch(bytes, (header, at) => {
-      stats.addAborted(state.apply(header, bytes, at, now));
+      stats.addAborted(state.replay(header, bytes, at, now));
       stats.add(header, bytes, at, now);
       if (hidden.length === 0 || !isControl(header) || endingOf(bytes, at) !== 'commit') return;
       const [number, began = Number.POSITIVE_INFINITY] = [transactionOf(bytes, at), firstOffsetOf(bytes, at)];
