@@ -63,6 +63,13 @@ it.each(CODECS)('any accepted %s batch with a changed byte can be decoded', asyn
   }
 });
 
+it('a batch that decompresses to more than other protocols can read is refused', async () => {
+  const MIB = 1024 * 1024;
+  expect(await produced(batchOf('zstd', 22 * MIB))).toMatchObject({ errorCode: ERRORS.INVALID_RECORD });
+  expect(await produced(batchOf('zstd', 21 * MIB))).toMatchObject({ errorCode: 0, baseOffset: 0 });
+  expect(decodeRecords(await stored(0))).toHaveLength(3);
+});
+
 it('LZ4 frame checksums are verified, since clients fail on wrong ones', async () => {
   const frame = compressFrameSync(batchOf('none').subarray(61), { contentChecksum: true, blockChecksums: true });
   const framed = (change) => modifyBatch(Buffer.concat([batchOf('lz4').subarray(0, 61), frame]), change);
