@@ -14,7 +14,7 @@ const FULL_BYTES = 700_000;
 const MAX_BYTES_FOR_NEW = 750_000;
 /** Above this size, the producers here wait too, since each batch can add a few bytes. */
 const MAX_BYTES_FOR_KNOWN = 780_000;
-/** Only batches that cannot be refused, such as a mirror's, reach this size. The idlest producers are forgotten. */
+/** Only batches that cannot be refused, such as copied ones, reach this size. The idlest producers are forgotten. */
 const MAX_BYTES = 800_000;
 
 export class OlderProducers {

@@ -49,8 +49,8 @@ export class ShardState {
   }
 
   /**
-   * Like {@link apply}, for a batch whose time of append is unknown. Its timestamp comes from the client and may be years
-   * old, so it decides only whether the producer may make room for a new one, and not whether it expires.
+   * Like {@link apply}, for a batch whose time of append is unknown. Its timestamp comes from the client and may be
+   * years old, so it decides only whether the producer may make room for a new one, and not whether it expires.
    */
   replay(header: BatchHeader, bytes: Uint8Array, at: number, now: number): AbortedTransaction | undefined {
     return this.apply(header, bytes, at, now, Math.min(now, Math.max(now - RETRY_WINDOW_MS, header.maxTimestamp)));
