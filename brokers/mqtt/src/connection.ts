@@ -43,7 +43,6 @@ import type {
   SubscriptionRequest,
 } from './session/port.ts';
 import { maySubscribe } from './session/read-rights.ts';
-import type { Positions } from './session/records.ts';
 import { FAILURE, Session } from './session/session.ts';
 import type { ConnectRequest, TakeoverCause } from './session/session-channel.ts';
 import { claimShared } from './session/shared-claim.ts';
@@ -539,8 +538,12 @@ export class Connection implements SessionPort, TransportOwner {
       failed: (failure: RobustError) => this.#lostSession(failure),
     };
     if (isStored) {
-      const standing = (isLeaving?: boolean): Positions => this.#subscriber.currentPositions(isLeaving);
-      this.#persistent = new PersistentSession({ ...own, currentPositions: standing });
+      this.#persistent = new PersistentSession({
+        ...own,
+        currentPositions: (isLeaving) => this.#subscriber.currentPositions(isLeaving),
+        inFlight: () => (this.session.connected ? this.session.outbox.inFlight() : []),
+        overtaken: () => this.#endOvertakenSession(),
+      });
       if (this.#ended) this.#persistent.leave({ expiry, will: undefined, why: '', isGraceful: false });
     } else if (sessions.isCluster) {
       this.#clean = new CleanSession({ ...own, clock });
@@ -573,6 +576,11 @@ export class Connection implements SessionPort, TransportOwner {
     const sender = this.#sender;
     const receive = (): Promise<void> => qos2.receive(message, token, packetId, sender);
     return sender.after?.then(() => (this.#ended ? undefined : receive())) ?? receive();
+  }
+
+  #endOvertakenSession(): void {
+    this.session.client.expiry = 0;
+    this.session.kick(REASON.quotaExceeded, 'the session has ended, because a message that it is owed is deleted');
   }
 
   #lostSession(failure: RobustError): void {

@@ -1,8 +1,9 @@
 /** Retention asks the sessions of all nodes. */
 import { encodeBatch, systemClock } from '@robustmq/core';
 import { Readers, servicesOf } from '@robustmq/core/internal';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { readAll } from '../../../core/test/storage/harness.ts';
+import { PersistentSession } from '../src/session/persistent-session.ts';
 import { sessionRecord } from '../src/session/records.ts';
 import { Cluster } from './cluster.ts';
 import { Peer } from './peer.ts';
@@ -67,6 +68,30 @@ test('a written retention ends a session on another node', { timeout: 120_000 },
   clock.shift = 2 * DAY;
   await eventually(stored(nodes[0])).toEqual([]);
   expect((await Peer.connect(nodes[2].port, 'pump', SESSION)).connack.sessionPresent).toBe(false);
+});
+
+test('a written retention ends a slow client on a third node, and spares one whose stored position is old', {
+  timeout: 120_000,
+}, async () => {
+  const { cluster, clock, nodes } = await start(3, DAY);
+  const [first, second, third] = nodes;
+  for (const id of ['slow', 'quick']) await cluster.own(id, second);
+  await cluster.own('any', first, 'mqtt');
+  const checkpoints = vi.spyOn(PersistentSession.prototype, 'checkpoint').mockImplementation(() => {});
+  onTestFinished(() => checkpoints.mockRestore());
+  const [slow, quick] = await Promise.all(['slow', 'quick'].map((id) => Peer.connect(third.port, id, SESSION)));
+  for (const device of [slow, quick]) await device.subscribe('commands');
+  await shardOf(first).append([encodeBatch([record('commands', 'start')])]);
+  await slow.next();
+  await quick.take(1);
+  quick.send({ cmd: 'pingreq' });
+  await quick.next();
+  clock.shift = 2 * DAY;
+  await eventually(stored(first)).toEqual([]);
+  expect(await slow.next()).toMatchObject({ cmd: 'disconnect', reasonCode: 0x97 });
+  await quick.leave();
+  const isPresent = async (id) => (await Peer.connect(first.port, id, SESSION)).connack.sessionPresent;
+  expect([await isPresent('slow'), await isPresent('quick')]).toEqual([false, true]);
 });
 
 test('each of more sleeping sessions than fit in one answer keeps its message', { timeout: 240_000 }, async () => {

@@ -6,7 +6,7 @@ import type { ChangeCommand, ClientCommand, ResumedSession } from './commands.ts
 import type { InFlight } from './outbox.ts';
 import type { FoundSession, SessionChange, SessionEnd } from './port.ts';
 import type { Positions, StoredFilter, StoredFlight, StoredShardOffset, StoredSource } from './records.ts';
-import { IGNORE_REPLY, type SessionChannel } from './session-channel.ts';
+import { type ConnectedReader, IGNORE_REPLY, type SessionChannel } from './session-channel.ts';
 import type { SessionHost } from './session-host.ts';
 
 export interface PersistentSessionOptions {
@@ -15,6 +15,9 @@ export interface PersistentSessionOptions {
   readonly client: string;
   /** The client's current positions. */
   currentPositions(isLeaving?: boolean): Positions;
+  inFlight(): Iterable<InFlight>;
+  /** Must close the connection, with a session expiry of 0. */
+  overtaken(): void;
   /**
    * Called when the session's state cannot be stored, or another connection has taken it. The client has to reconnect.
    */
@@ -22,7 +25,7 @@ export interface PersistentSessionOptions {
 }
 
 /** Represents, on the client's node, a session that outlives its connection. */
-export class PersistentSession implements ConnectedSession {
+export class PersistentSession implements ConnectedSession, ConnectedReader {
   readonly #options: PersistentSessionOptions;
   /** A checkpoint of its positions is being written. */
   #isCheckpointing = false;
@@ -33,6 +36,21 @@ export class PersistentSession implements ConnectedSession {
   constructor(options: PersistentSessionOptions) {
     this.#options = options;
     options.host.checkpoints.register(this, true);
+    options.host.connected.set(options.way.connection, this);
+  }
+
+  currentPositions(): Positions {
+    return this.#options.currentPositions();
+  }
+
+  unacknowledged(): StoredShardOffset[] {
+    return [...this.#options.inFlight()].flatMap(({ shard, offset, state }) =>
+      shard === undefined || state === 'released' ? [] : [toStoredOffset(shard, offset)],
+    );
+  }
+
+  overtaken(): void {
+    this.#options.overtaken();
   }
 
   /** Call this when the client was sent a message that it must acknowledge, or has acknowledged one. */
@@ -97,6 +115,7 @@ export class PersistentSession implements ConnectedSession {
   leave({ expiry, will }: SessionEnd, reassigned: readonly number[] = []): void {
     for (const packetId of reassigned) this.#run({ type: 'forgotten', packetId, to: IGNORE_REPLY }, () => {});
     this.#options.host.checkpoints.unregister(this);
+    this.#options.host.connected.delete(this.#options.way.connection);
     const standing = this.#options.currentPositions(true);
     // a failure to store this is equivalent to a node crash: the client is disconnected either way
     this.#run({ type: 'leave', expiry, hasWill: will !== undefined, ...standing, to: IGNORE_REPLY }, () => {});

@@ -1,5 +1,6 @@
 import type { Reply } from '@robustmq/broker-common';
 import type { ClientCommand, ConnectAnswer, ConnectCommand } from './commands.ts';
+import type { Positions, StoredShardOffset } from './records.ts';
 
 /** Carries a connection's commands to the state machine that holds its session. */
 export interface SessionChannel {
@@ -37,3 +38,12 @@ export interface OpenedSession extends ConnectAnswer {
 
 /** A reply target that ignores the outcome. */
 export const IGNORE_REPLY: Reply<void> = { answered: () => {}, failed: () => {} };
+
+/** A persistent session whose client is connected to this node, as retention sees it. */
+export interface ConnectedReader {
+  currentPositions(): Positions;
+  /** Where the messages are that were sent to the client, and may have to be sent again. */
+  unacknowledged(): StoredShardOffset[];
+  /** Ends the session, because a message that it is owed is being deleted. */
+  overtaken(): void;
+}

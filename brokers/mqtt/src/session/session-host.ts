@@ -31,7 +31,13 @@ import type {
 import { formatConnectionId, gatewayOf, newGatewayId } from './connection-id.ts';
 import { Gateway } from './gateway.ts';
 import type { Holder } from './holder.ts';
-import type { ConnectRequest, OpenedSession, SessionChannel, TakeoverCallback } from './session-channel.ts';
+import type {
+  ConnectedReader,
+  ConnectRequest,
+  OpenedSession,
+  SessionChannel,
+  TakeoverCallback,
+} from './session-channel.ts';
 import { sessionMachine } from './session-machine.ts';
 import type { Sessions } from './sessions.ts';
 import { groupName, sharedParts } from './shared-filter.ts';
@@ -77,6 +83,8 @@ type SessionCoordinator = Coordinator<Sessions, SessionCommand, Answer>;
 export class SessionHost {
   readonly cleanups: Cleanups;
   readonly checkpoints: Checkpoints;
+  /** The persistent sessions whose clients are connected to this node, by connection id. */
+  readonly connected: Map<string, ConnectedReader> = new Map();
   readonly #options: SessionHostOptions;
   readonly #host: CoordinatorHost<Sessions, SessionCommand, Answer>;
   /** The state of each shard. The coordinator discards it when the shard moves. */

@@ -6,7 +6,8 @@
  *     connected  leave, or the node was killed -> away; another connection takes over -> connected
  *     away       connect -> connected; the will's delay is over -> away, and the will is published; expired -> none
  *     any        connect with a clean start, or by another user whose rights cover it -> the old session is gone
- *     away       its user is deleted, or a written retention deletes a message that it is owed -> none
+ *     away       its user is deleted -> none
+ *     any        a written retention deletes a message that it is owed -> none
  */
 import type { Answer, Machine } from '@robustmq/broker-common';
 import { change, receive } from './change-steps.ts';

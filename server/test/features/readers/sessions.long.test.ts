@@ -247,3 +247,34 @@ test('a written retention ends the sessions that lose a message, and no others',
   expect(await site.metric('robust_reader_lost_records_total{kind="session"}')).toBe(2);
   expect(await site.metric('robust_mqtt_sessions_overtaken_total')).toBe(1);
 });
+
+test.each([
+  ['commands', 1],
+  ['commands', 2],
+  ['$share/workers/commands', 1],
+])(
+  'a written retention ends a connected session that is too slow for %s with QoS %i, and no others',
+  { timeout: 120_000 },
+  async (filter, qos) => {
+    const site = await start(['defaults.retention=1d']);
+    const slow = await site.connect('slow', { ...SESSION, properties: { ...SESSION.properties, receiveMaximum: 1 } });
+    const [quick, idle] = [await site.connect('quick'), await site.connect('idle')];
+    await slow.subscribe(filter, { qos });
+    await quick.subscribe('commands');
+    await idle.subscribe('other');
+    await site.publish('commands', ['a', 'b', 'c'], { qos });
+    expect(await slow.next()).toMatchObject({ cmd: 'publish' });
+    await quick.take(3);
+    // the answer follows the acknowledgements
+    await quick.publish('unread', 'x');
+    site.clock.leap(2 * DAY);
+    await eventually(site.stored).toEqual([]);
+    expect(await slow.next()).toMatchObject({ cmd: 'disconnect', reasonCode: 0x97 });
+    expect((await site.connect('slow')).connack.sessionPresent).toBe(false);
+    await site.publish('commands', ['d']);
+    await site.publish('other', ['e']);
+    expect([await quick.take(1), await idle.take(1)]).toEqual([['d'], ['e']]);
+    expect(await site.metric('robust_reader_lost_records_total{kind="session"}')).toBe(3);
+    expect(await site.metric('robust_mqtt_sessions_overtaken_total')).toBe(1);
+  },
+);

@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib';
 import type { TopicMapping } from '@robustmq/broker-common';
 import type { Pace, StorageAdapter, Topic } from '@robustmq/core';
 import { BRIDGE_CLIENT_PREFIX } from '../../bridges/session-id.ts';
-import type { StoredFilter, StoredSession, StoredShardOffset } from '../records.ts';
+import type { Positions, StoredFilter, StoredSession, StoredShardOffset } from '../records.ts';
 import type { Sessions } from '../sessions.ts';
 import { sharedParts } from '../shared-filter.ts';
 
@@ -45,13 +45,15 @@ interface Surroundings {
   readonly storage: Pick<StorageAdapter, 'topicById'>;
   readonly mapping: TopicMapping;
   readonly pace: Pace;
+  /** By connection id: the current positions of the connected clients that are behind in a lost range. */
+  readonly behind?: ReadonlyMap<string, Positions>;
 }
 
 /** Yields each session that has backlogs. The state may change meanwhile. */
 export async function* backlogsIn(
   sessions: Sessions,
   { ranges, part, bridge }: Search,
-  { storage, mapping, pace }: Surroundings,
+  { storage, mapping, pace, behind }: Surroundings,
 ): AsyncGenerator<{ readonly session: StoredSession; readonly backlogs: readonly Backlog[] }> {
   const index = new RangeIndex(ranges, storage, mapping);
   for (const client of bridge === undefined ? sessions.kept('') : [bridge]) {
@@ -59,15 +61,25 @@ export async function* backlogsIn(
     if (turn !== undefined) await turn;
     if (bridge === undefined && client.startsWith(BRIDGE_CLIENT_PREFIX)) continue;
     if (part.count > 1 && crc32(client) % part.count !== part.index) continue;
-    const session = sessions.get(client);
-    if (session === undefined) continue;
-    const isAway = session.away !== undefined;
+    const stored = sessions.get(client);
+    if (stored === undefined) continue;
+    const current = behind?.get(sessions.connections.get(client) ?? '');
+    const session = current === undefined ? stored : withPositions(stored, current);
+    const isCurrent = session.away !== undefined || current !== undefined;
     const backlogs = [...backlogsOf(sessions, client, session, index)].filter(({ range, from }) => {
       const { before = 0, isLost = false } = ranges[range] ?? {};
-      return from < before && (isAway || !isLost || bridge !== undefined);
+      return from < before && (isCurrent || !isLost || bridge !== undefined);
     });
     if (backlogs.length > 0) yield { session, backlogs };
   }
+}
+
+/** `current` has only some shards, and the first position of a shard counts. */
+function withPositions(stored: StoredSession, current: Positions): StoredSession {
+  const groups = { ...stored.groups };
+  for (const [filter, places] of Object.entries(current.groups ?? {}))
+    groups[filter] = [...places, ...(groups[filter] ?? [])];
+  return { ...stored, sent: current.sent, next: [...current.next, ...stored.next], groups };
 }
 
 function* backlogsOf(sessions: Sessions, client: string, session: StoredSession, index: RangeIndex): Iterable<Backlog> {

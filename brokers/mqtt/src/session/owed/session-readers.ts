@@ -3,9 +3,12 @@ import { shardOf, type TopicMapping } from '@robustmq/broker-common';
 import { type GroupProgressStore, OffsetRanges, valueService } from '@robustmq/broker-common/internal';
 import { type BrokerContext, type Counter, deletionTime, Pace, RobustError, type Topic } from '@robustmq/core';
 import type { Claim, Question, ReaderKind, Service } from '@robustmq/core/internal';
-import type { EndCommand } from '../commands.ts';
+import { BRIDGE_CLIENT_PREFIX } from '../../bridges/session-id.ts';
+import type { Positions } from '../records.ts';
 import type { SessionHost } from '../session-host.ts';
+import type { Sessions } from '../sessions.ts';
 import { type Backlog, backlogsIn, keyOfBacklog, type Range, type Search } from './backlogs.ts';
+import { ConnectedReaders } from './connected-readers.ts';
 import { groupOf, SessionClaim } from './session-claim.ts';
 
 const TOPIC = '__sessions';
@@ -32,27 +35,34 @@ interface Response {
 type Context = Pick<BrokerContext, 'storage' | 'clock' | 'nodes' | 'node' | 'instance' | 'metrics'>;
 
 interface Parts {
-  readonly host: Pick<SessionHost, 'stateOf' | 'end'>;
+  readonly host: Pick<SessionHost, 'stateOf' | 'end' | 'connected' | 'isCluster'>;
   readonly mapping: TopicMapping;
   readonly progress: GroupProgressStore | undefined;
 }
 
 export class SessionReaders implements ReaderKind {
-  readonly close: () => void;
   readonly #ctx: Context;
   readonly #parts: Parts;
   readonly #service: Service<Request, Response>;
+  readonly #stopServing: () => void;
+  readonly #connected: ConnectedReaders;
   readonly #ended: Counter;
 
   constructor(ctx: Context, parts: Parts) {
     this.#ctx = ctx;
     this.#parts = parts;
     this.#service = valueService(ctx.nodes, `${ctx.instance}.owed`);
-    this.close = this.#service.serve((request) => this.#answer(request));
+    this.#stopServing = this.#service.serve((request) => this.#answer(request));
+    this.#connected = new ConnectedReaders(ctx, parts.host);
     this.#ended = ctx.metrics.counter(
       'robust_mqtt_sessions_overtaken_total',
-      'Offline sessions that were ended because a configured retention deleted a message that they were owed',
+      'Persistent sessions that were ended because a configured retention deleted a message that they were owed',
     );
+  }
+
+  close(): void {
+    this.#stopServing();
+    this.#connected.close();
   }
 
   mayRead(topic: Topic): boolean {
@@ -148,8 +158,10 @@ export class SessionReaders implements ReaderKind {
     const { shard, losses, part, ranges } = request;
     if (ranges.some(({ topicId }) => storage.topicById(topicId) === undefined))
       throw new RobustError('TOPIC_UNKNOWN', 'a topic is unknown to the node of these sessions', { retryable: true });
-    const found = backlogsIn(await host.stateOf(shard), request, { storage, mapping, pace: new Pace(clock) });
-    if (losses !== undefined) return this.#end(shard, found, new Map(losses)).then(() => ({}));
+    const sessions = await host.stateOf(shard);
+    const behind = await this.#behind(sessions, request);
+    const found = backlogsIn(sessions, request, { storage, mapping, pace: new Pace(clock), behind });
+    if (losses !== undefined) return this.#end(shard, sessions, found, new Map(losses)).then(() => ({}));
     const first = new Map<string, Backlog>();
     for await (const { backlogs } of found) {
       if (first.size > MAX_BACKLOGS && part.count < MAX_PARTS) return {};
@@ -158,12 +170,40 @@ export class SessionReaders implements ReaderKind {
     return { backlogs: [...first.values()] };
   }
 
-  async #end(shard: number, found: ReturnType<typeof backlogsIn>, losses: ReadonlyMap<string, number>): Promise<void> {
-    const ending: EndCommand['sessions'][number][] = [];
-    for await (const { session, backlogs } of found) {
-      const lost = backlogs.find((one) => one.from <= (losses.get(keyOfBacklog(one)) ?? -1));
-      if (lost !== undefined && session.away !== undefined) ending.push({ client: lost.client, away: session.away });
+  async #behind(sessions: Sessions, { ranges, bridge }: Search): Promise<Map<string, Positions>> {
+    const ends = ranges
+      .filter(({ isLost }) => isLost)
+      .map(({ topicId, shard, before }) => [topicId, shard, before] as const);
+    if (ends.length === 0 || bridge !== undefined) return new Map();
+    const connections: string[] = [];
+    const pace = new Pace(this.#ctx.clock);
+    for (const client of sessions.kept('')) {
+      const connection = sessions.connections.get(client);
+      if (connection !== undefined && !client.startsWith(BRIDGE_CLIENT_PREFIX)) connections.push(connection);
+      const turn = pace.step();
+      if (turn !== undefined) await turn;
     }
+    return await this.#connected.behind(connections, ends);
+  }
+
+  async #end(
+    shard: number,
+    sessions: Sessions,
+    found: ReturnType<typeof backlogsIn>,
+    losses: ReadonlyMap<string, number>,
+  ): Promise<void> {
+    const losers: { client: string; away: number | undefined; connection: string | undefined }[] = [];
+    for await (const { session, backlogs } of found) {
+      const { client } = backlogs.find((one) => one.from <= (losses.get(keyOfBacklog(one)) ?? -1)) ?? {};
+      if (client !== undefined)
+        losers.push({ client, away: session.away, connection: sessions.connections.get(client) });
+    }
+    const closed = await this.#connected.end(losers.flatMap(({ connection }) => connection ?? []));
+    this.#ended.value += closed;
+    // a client may have disconnected meanwhile
+    const ending = losers.flatMap(({ client, away = sessions.get(client)?.away }) =>
+      away === undefined ? [] : { client, away },
+    );
     while (ending.length > 0) {
       const count = await this.#parts.host.end(shard, ending.splice(0, MAX_ENDS_PER_STEP));
       this.#ended.value += count;
