@@ -538,6 +538,7 @@ export class Connection implements SessionPort, TransportOwner {
       failed: (failure: RobustError) => this.#lostSession(failure),
     };
     if (isStored) {
+      this.session.epoch = sessions.epochOf(clientId);
       this.#persistent = new PersistentSession({
         ...own,
         currentPositions: (isLeaving) => this.#subscriber.currentPositions(isLeaving),

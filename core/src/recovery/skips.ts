@@ -70,6 +70,11 @@ export function skipsFor(procedure: Procedure, { times = 1, ms = 0 }: LostHistor
   return { ...table[procedure], needsProducerRange: procedure === 'archive' };
 }
 
+/** A number that each procedure raises, except for a restored disk. `epoch` is a shard's. */
+export function historyOfEpoch(epoch: number): number {
+  return Math.floor(epoch / RESTORE_EPOCHS);
+}
+
 /** An offset above all that a shard can have assigned since it ended at `end`. */
 export function offsetAfter(end: number, { offsets, offsetStep }: Skips): number {
   return Math.min(Math.ceil((end + offsets) / offsetStep) * offsetStep, MAX_OFFSET);

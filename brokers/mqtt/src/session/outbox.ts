@@ -2,6 +2,7 @@ import type { Delivery, GroupMembership, Message, RetainedMessage, ShardOffset }
 import { EMPTY_MAP, type LazyMap, withEntry } from '@robustmq/broker-common/internal';
 import type { Shard } from '@robustmq/core';
 import { unpooledCopy } from '@robustmq/core/internal';
+import { PacketIds } from './packet-ids.ts';
 
 /**
  * A message for the client. It comes either from the live feed, or from another source (retained messages, `$SYS`), in
@@ -77,6 +78,7 @@ interface Queued {
 export class Outbox {
   readonly #limits: OutboxLimits;
   readonly #port: OutboxPort;
+  readonly #ids: PacketIds;
   /** In the order in which they were sent. */
   #inFlight: LazyMap<number, InFlight> = EMPTY_MAP;
   /** The number of packet ids being stored. Later messages wait, so that messages of one name keep their order. */
@@ -86,11 +88,11 @@ export class Outbox {
   #queue: Queued[] = [];
   #head = 0;
   #bytes = 0;
-  #lastId = 0;
   /** Whether the socket accepts more data. */
   writable = true;
 
-  constructor(limits: OutboxLimits, port: OutboxPort) {
+  constructor(limits: OutboxLimits, port: OutboxPort, epoch = 0) {
+    this.#ids = new PacketIds(epoch);
     this.#limits = limits;
     this.#port = port;
   }
@@ -175,7 +177,7 @@ export class Outbox {
 
   /** Takes a packet id for a message that the caller sends itself. It does not count against the window. */
   reserve(qos: 1 | 2, shard: Shard | undefined, offset: number): InFlight {
-    const packetId = this.#freeId();
+    const packetId = this.#ids.next(this.#inFlight);
     const flight = { packetId, qos, state: 'sent', shard, offset, group: undefined, retained: undefined } as const;
     this.restore(flight);
     return { ...flight, counts: false };
@@ -243,7 +245,7 @@ export class Outbox {
     }
     // the client acknowledged it while it was queued [MQTT-4.3.3-6]
     if (earlierId !== undefined && this.#inFlight.get(earlierId)?.state !== 'sent') return;
-    const packetId = earlierId ?? this.#freeId();
+    const packetId = earlierId ?? this.#ids.next(this.#inFlight);
     const isRepeated = earlierId !== undefined;
     const flight: InFlight = {
       packetId,
@@ -273,16 +275,6 @@ export class Outbox {
       if (isAsync) this.pump();
     });
     isAsync = true;
-  }
-
-  /**
-   * Returns an unused packet id [MQTT-2.2.1-4]. One always exists, because the window is smaller than the number of
-   * ids.
-   */
-  #freeId(): number {
-    do this.#lastId = (this.#lastId % 65_535) + 1;
-    while (this.#inFlight.has(this.#lastId));
-    return this.#lastId;
   }
 }
 

@@ -145,6 +145,14 @@ export class SessionHost {
     return { ...answer, way };
   }
 
+  /** The epoch of the shard that stores the client's session. */
+  epochOf(client: string): number {
+    const { storage } = this.#options;
+    const topic = storage.topic(TOPIC);
+    const shard = this.#host.coordinator?.shardOf(client);
+    return topic === undefined || shard === undefined ? 0 : storage.ownerOf(topic, shard).epoch;
+  }
+
   /** Resolves when the work that the client's previous connection left on this node is done, or takes too long. */
   cleanedUp(client: string): Promise<unknown> | undefined {
     const handedOver = (): Promise<unknown> | undefined =>

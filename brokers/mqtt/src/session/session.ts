@@ -64,6 +64,8 @@ export class Session implements DeliverySink, OutboxPort {
    * True if one of the client's subscriptions has No Local, so the records that it publishes must carry its client id.
    */
   isNoLocal = false;
+  /** For a persistent session: the epoch of the shard that stores it, which selects its packet ids. */
+  epoch = 0;
   #outboundAliases: LazyMap<string, number> = EMPTY_MAP;
   #state: 'waiting' | 'opening' | 'connected' | 'closed' = 'waiting';
   #client: Client | undefined;
@@ -170,6 +172,7 @@ export class Session implements DeliverySink, OutboxPort {
         maxMessages: this.limits.maxQueuedMessages,
       },
       this,
+      this.epoch,
     );
     this.#state = 'connected';
   }
