@@ -1,4 +1,6 @@
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { GroupProgressStore } from '@robustmq/broker-common/internal';
+import { StorageError } from '@robustmq/core';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { isSavedRow } from '../../../core/src/snapshot/meta-rows.ts';
 import { Cluster } from './cluster.ts';
 import { Peer } from './peer.ts';
@@ -54,6 +56,24 @@ describe('after a clean restart of a single node, a shared subscription', () => 
     await late.leave();
     await publish(node, ['backlog']);
     node = await restart(await restart(node));
+    expect(await (await join(node, 'early')).take(1)).toEqual(['backlog']);
+  });
+
+  test('repeats no QoS 2 message while Meta cannot say what was consumed', async () => {
+    let node = await start();
+    await (await join(node, 'early')).leave();
+    for (const payloads of [texts(0, 5), ['5']]) {
+      // the claims of the first messages are dropped once the stored progress covers them
+      const late = await join(node, 'late');
+      await expectOnly(node, late, payloads);
+      await settle(late);
+      await late.leave();
+      node = await restart(node);
+    }
+    await publish(node, ['backlog']);
+    const down = vi.spyOn(GroupProgressStore.prototype, 'read');
+    onTestFinished(() => down.mockRestore());
+    for (let read = 0; read < 2; read++) down.mockRejectedValueOnce(new StorageError('META_UNAVAILABLE', 'down'));
     expect(await (await join(node, 'early')).take(1)).toEqual(['backlog']);
   });
 

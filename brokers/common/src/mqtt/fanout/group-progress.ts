@@ -78,7 +78,10 @@ export class GroupProgressStore {
       if (await settlesWithin(clock, TIMEOUT_MS, reading)) return await reading;
       throw new Error('Meta did not respond');
     } catch (err) {
-      logger.warn({ err, group: id }, 'cannot read the progress of a shared subscription; it may repeat messages');
+      logger.warn(
+        { err, group: id },
+        'cannot read the progress of a shared subscription; it may repeat QoS 1 messages',
+      );
       return undefined;
     }
   }

@@ -72,6 +72,8 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   started: Promise<unknown> | undefined;
   /** Resolves when the progress of earlier hosts is known. Unset until a member returns. */
   restored: Promise<void> | undefined;
+  /** @internal While set, members with QoS 2 get nothing, because another member may have had it. */
+  isProgressUnknown = false;
   /** The wall time in ms since which the group has missed no messages, including on previous hosts. */
   since: number = Number.POSITIVE_INFINITY;
   /** Monotonic ms until which the group waits for offline members. */
@@ -115,7 +117,7 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   }
 
   hasRoom(shard?: Shard): boolean {
-    return this.#members.some((entry) => canTake(entry, shard));
+    return this.#members.some((entry) => this.#canTake(entry, shard));
   }
 
   take(delivery: Delivery): void {
@@ -241,6 +243,11 @@ export class SharedGroup implements DeliverySink, GroupMembership {
     for (const other of this.#offlineDeadlines.values()) this.until = Math.max(this.until, other);
   }
 
+  #canTake({ member, subscription }: MemberEntry, shard: Shard | undefined): boolean {
+    if (!member.hasRoom() || (this.isProgressUnknown && subscription.qos === 2)) return false;
+    return shard === undefined || member.mayReadFrom?.(subscription.filter, shard.topic) !== false;
+  }
+
   #held(): ShardOffset[] {
     return this.#members.flatMap(({ member }) => member.held?.(this) ?? []);
   }
@@ -272,7 +279,7 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   #dispatch(delivery: SharedDelivery): void {
     for (let tries = 0; tries < this.#members.length; tries++) {
       const entry = this.#members[this.#next++ % this.#members.length];
-      if (entry === undefined || !canTake(entry, delivery.tail.shard)) continue;
+      if (entry === undefined || !this.#canTake(entry, delivery.tail.shard)) continue;
       const { member, subscription } = entry;
       member.takeShared({ ...delivery, ...Match.alone(subscription, delivery.message) }, this);
       return;
@@ -321,10 +328,6 @@ export class SharedGroup implements DeliverySink, GroupMembership {
     }
     return undefined;
   }
-}
-
-function canTake({ member, subscription }: MemberEntry, shard: Shard | undefined): boolean {
-  return member.hasRoom() && (shard === undefined || member.mayReadFrom?.(subscription.filter, shard.topic) !== false);
 }
 
 function lowerToUnacknowledged(positions: Map<Shard, number>, open: readonly ShardOffset[]): Map<Shard, number> {

@@ -1,9 +1,11 @@
-import type { Clock, Shard } from '@robustmq/core';
+import { type Clock, type Shard, sleep } from '@robustmq/core';
 import type { GroupProgressStore } from './group-progress.ts';
 import type { LiveFeed } from './live-feed.ts';
 import { ProgressSaver } from './progress-saver.ts';
 import { type GiveBack, type GroupMember, type ShardOffset, SharedGroup } from './shared-group.ts';
 import type { Subscription } from './subscription.ts';
+
+const RETRY_MS = 1000;
 
 /** The shared subscriptions of a node, by group and filter. */
 export class SharedGroups {
@@ -116,6 +118,29 @@ export class SharedGroups {
     await this.#takeovers.get(group);
     const progress = await this.#store?.load(group.id);
     if (progress !== undefined) group.restore(progress, positions, this.#clock);
+    else if (this.#store !== undefined) void this.#restoreLater(this.#store, group, positions);
+  }
+
+  /** The group has no stored progress, or Meta did not answer in time. */
+  async #restoreLater(
+    store: GroupProgressStore,
+    group: SharedGroup,
+    positions: ReadonlyMap<Shard, number>,
+  ): Promise<void> {
+    group.isProgressUnknown = true;
+    while (!group.inbox.closed) {
+      const read = await store.read(group.id).then(
+        (progress) => ({ progress }),
+        () => undefined,
+      );
+      if (read !== undefined) {
+        if (read.progress !== undefined) group.restore(read.progress, positions, this.#clock);
+        group.isProgressUnknown = false;
+        group.pump();
+        return;
+      }
+      await sleep({ clock: this.#clock }, RETRY_MS);
+    }
   }
 
   #end(group: SharedGroup, keepMs?: number, holders?: ReadonlyMap<string, readonly ShardOffset[]>): void {
