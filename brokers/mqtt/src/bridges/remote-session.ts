@@ -17,7 +17,7 @@ import { Relay, type RelayOptions } from './relay.ts';
 import { RemoteLink } from './remote-link.ts';
 import { RetainedLedger } from './retained-ledger.ts';
 import { RetainedSync, type RetainedSyncOptions } from './retained-sync.ts';
-import type { BridgeSettings } from './settings.ts';
+import { type BridgeSettings, sessionExpiryOf } from './settings.ts';
 import { inRequests, type SubscribeRequest, Subscriptions } from './subscriptions.ts';
 import type { Filters } from './topic-rules.ts';
 
@@ -75,7 +75,7 @@ export class RemoteSession {
       version,
       clientId,
       cleanStart: settings.cleanSession,
-      sessionExpiry: settings.cleanSession ? 0 : Math.ceil(settings.remoteSessionExpiryMs / 1000),
+      sessionExpiry: sessionExpiryOf(settings),
       keepAlive: Math.ceil(settings.keepAliveMs / 1000),
       isBridge: version < 5 && settings.tryPrivate,
       username: settings.remoteUsername,

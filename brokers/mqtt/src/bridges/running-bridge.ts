@@ -16,7 +16,7 @@ import { Outgoing } from './outgoing/machine.ts';
 import { Progress } from './progress.ts';
 import { RemoteSession } from './remote-session.ts';
 import type { BridgeRows, StoredRow } from './rows.ts';
-import type { BridgeSettings } from './settings.ts';
+import { type BridgeSettings, sessionExpiryOf } from './settings.ts';
 import { type Filters, TopicRules } from './topic-rules.ts';
 
 const FIRST_RESTART_DELAY_MS = 1000;
@@ -216,7 +216,7 @@ export class RunningBridge {
   #checkSession({ sessionPresent, properties: { sessionExpiry } }: Connack, { subscribed }: StoredRow): void {
     const { settings, logger, counters } = this.#options;
     if (settings.cleanSession) return;
-    const [askedMs, grantedMs] = [settings.remoteSessionExpiryMs, (sessionExpiry ?? Infinity) * 1000];
+    const [askedMs, grantedMs] = [sessionExpiryOf(settings) * 1000, (sessionExpiry ?? Infinity) * 1000];
     if (grantedMs < askedMs && sessionExpiry !== this.#grantedExpiry)
       logger.warn({ askedMs, grantedMs }, "the other broker keeps a bridge's session for less time than was asked");
     this.#grantedExpiry = sessionExpiry;

@@ -125,9 +125,9 @@ export const bridgesSchema: JsonSchema = {
       },
       remoteSessionExpiryMs: {
         type: 'integer',
+        allowNever: true,
         minimum: 1000,
-        maximum: 4_294_967_295_000,
-        default: 2_592_000_000,
+        default: Number.MAX_SAFE_INTEGER,
         description: 'How long the other broker is asked to keep the session while the link is down (MQTT 5).',
       },
       keepAliveMs: {
@@ -171,3 +171,8 @@ export const bridgesSchema: JsonSchema = {
     },
   },
 };
+
+/** The session expiry interval that a bridge asks for, in seconds. The largest one means never. */
+export function sessionExpiryOf({ cleanSession, remoteSessionExpiryMs }: BridgeSettings): number {
+  return cleanSession ? 0 : Math.min(Math.ceil(remoteSessionExpiryMs / 1000), 0xffff_ffff);
+}

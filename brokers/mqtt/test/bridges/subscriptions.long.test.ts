@@ -96,6 +96,16 @@ test.each(['mqttv50', 'mqttv311'])('with %s, no request has more than eight filt
   }
 });
 
+test.each([
+  [{}, 0xffff_ffff],
+  [{ remoteSessionExpiryMs: 1500 }, 2],
+])('with %j, the bridge asks for a session of %i s, and logs nothing if it is granted', async (own, seconds) => {
+  const { hub, start, warnings } = await open({ connack: () => ({ properties: { sessionExpiryInterval: seconds } }) });
+  await start(['a'], own);
+  expect(hub.received('connect')).toMatchObject([{ properties: { sessionExpiryInterval: seconds } }]);
+  expect(warnings.filter(({ text }) => text.includes('session'))).toEqual([]);
+});
+
 test('a session that the other broker shortens is logged once, and one that it has lost is counted', async () => {
   let sessionPresent = false;
   const { hub, start, warnings } = await open({
@@ -113,7 +123,7 @@ test('a session that the other broker shortens is logged once, and one that it h
   sessionPresent = false;
   expect(await lostAfterReconnect()).toBe(1);
   expect(warnings.filter(({ text }) => text.includes('session'))).toMatchObject([
-    { askedMs: 2_592_000_000, grantedMs: 3_600_000 },
+    { askedMs: 4_294_967_295_000, grantedMs: 3_600_000 },
     { text: expect.stringContaining('has lost') },
   ]);
   expect((await start(['a'])).metric('robust_mqtt_bridge_sessions_lost_total')).toBe(1);
