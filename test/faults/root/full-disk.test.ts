@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process';
 import { mkdtemp, rm, unlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { Kafka, logLevel } from 'kafkajs';
 import { expect, test } from 'vitest';
@@ -12,6 +13,8 @@ import { takeLastByte, waitForBallast } from './last-byte.ts';
 
 const run = promisify(execFile);
 const DISK_BYTES = 256 * 1024 * 1024;
+/** The default of `node.drainTimeoutMs`. */
+const DRAIN_TIMEOUT_MS = 10_000;
 
 /** Provides a small temporary file system. */
 async function onSmallDisk(use: (mount: string) => Promise<void>): Promise<void> {
@@ -106,6 +109,57 @@ test('on a full disk appends are rejected before anything is written, /readyz re
       await server.kill();
     }
   }));
+
+test.each(['producers', 'another program'])(
+  'a node on a disk that %s filled stops within its timeout while producers retry, and keeps its records',
+  (filler) =>
+    onSmallDisk(async (mount) => {
+      let server = new ServerProcess({ data: join(mount, 'data') });
+      try {
+        await server.ready();
+        const clients = new Clients(server.ports);
+        await clients.robust('topic', 'create', 'full', '--shards', '16');
+        const brokers = [`127.0.0.1:${server.ports.kafka}`];
+        const producer = new Kafka({ brokers, logLevel: logLevel.NOTHING, retry: { retries: 0 } }).producer();
+        await producer.connect();
+        const value = Buffer.alloc(300_000);
+        const acknowledged: string[] = [];
+        let sent = 0;
+        const send = async (partition: number): Promise<void> => {
+          const key = String(sent++);
+          await producer.send({ topic: 'full', messages: [{ key, value, partition }] });
+          if (partition === 0) acknowledged.push(key);
+        };
+        const shards = [...Array(16).keys()];
+        await Promise.all(shards.map(send));
+        if (filler === 'another program') await fillUnder(server, mount);
+        const producing = shards.map(async (partition) => {
+          while (server.running) await send(partition).catch(() => setImmediate());
+        });
+        await eventually(
+          () => readyz(clients),
+          ({ body }) => body.includes('DISK_FULL'),
+        );
+        // this also takes the reserve that the node has released
+        if (filler === 'another program') await takeLastByte(join(mount, 'more'));
+
+        const began = performance.now();
+        expect(await server.stop(), server.log).toBe(0);
+        expect(performance.now() - began).toBeLessThan(DRAIN_TIMEOUT_MS);
+        await Promise.all(producing);
+        await producer.disconnect();
+
+        await run('mount', ['-o', `remount,size=${2 * DISK_BYTES}`, mount]);
+        server = new ServerProcess({ data: join(mount, 'data') });
+        await server.ready();
+        expect(await new Clients(server.ports).kcatAll('full', '%k\n', 0)).toEqual(
+          expect.arrayContaining(acknowledged),
+        );
+      } finally {
+        await server.kill();
+      }
+    }),
+);
 
 test('appends that were accepted before the node noticed the full disk complete without the whole reserve', () =>
   onSmallDisk(async (mount) => {
