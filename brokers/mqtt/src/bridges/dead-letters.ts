@@ -25,6 +25,7 @@ import { Condition, errorMessage } from '@robustmq/core/internal';
 import { isServerOnly } from '../handlers/publish.ts';
 import type { MqttSettings } from '../settings.ts';
 import type { BridgeCounters, Direction } from './counters.ts';
+import { LetterSources } from './letter-sources.ts';
 import { bridgeSessionId } from './session-id.ts';
 
 const MIB = 1024 * 1024;
@@ -70,14 +71,14 @@ export class BridgeDeadLetters {
   /** Retained messages are offered again on each connection. For those that were kept: whether they end it. */
   readonly #retained = new Map<string, boolean>();
   #opening: Promise<Topic> | undefined;
-  /** Of the latest outgoing ones. A message is offered again if the connection ends just after its letter is stored. */
-  readonly #sources = new Map<string, true>();
+  readonly #sources: LetterSources;
   #pendingBytes = 0;
   readonly #written = new Condition();
 
   constructor(options: DeadLetterOptions) {
     const { config, storage } = options.ctx;
     this.#options = options;
+    this.#sources = new LetterSources(options.ctx.clock);
     this.#router = new TopicRouter(storage, new TopicMapping(config.mappings, config.catchAll));
   }
 
@@ -91,8 +92,7 @@ export class BridgeDeadLetters {
     const { message, place, closes = false } = refused;
     const key = message.retain ? keyOf(message) : undefined;
     if (message.qos === 0 && this.#pendingBytes > MAX_PENDING_BYTES) return;
-    const source = place && `${place.shard.topic.id} ${place.shard.index} ${place.offset} ${keyOf(message)}`;
-    const isKept = source === undefined ? key !== undefined && this.#retained.has(key) : this.#sources.has(source);
+    const isKept = place === undefined && key !== undefined && this.#retained.has(key);
     const bytes = LETTER_OVERHEAD_BYTES + message.topic.length + message.payload.length;
     this.#pendingBytes += bytes;
     let isDone = isKept || (await this.#write(refused));
@@ -101,7 +101,6 @@ export class BridgeDeadLetters {
       isDone = !connection.hasEnded && (await this.#write(refused));
     }
     this.#pendingBytes -= bytes;
-    if (isDone && source !== undefined) lruSet(this.#sources, source, true);
     if (isDone && key !== undefined) lruSet(this.#retained, key, closes);
     if (this.#pendingBytes === 0) this.#written.notifyAll();
   }
@@ -123,10 +122,14 @@ export class BridgeDeadLetters {
     try {
       this.#opening ??= this.#openTopic().finally(() => (this.#opening = undefined));
       const shard = ctx.storage.shard(await this.#opening, 0);
-      await appendWhenReady(shard, encodeBatch([await this.#letterFor(refused, shard)]));
+      const ids = sourceIdsOf(refused);
+      if (ids[0] !== undefined && (await this.#sources.has(ids[0], shard))) return true;
+      await appendWhenReady(shard, encodeBatch([await this.#letterFor(refused, ids, shard)]));
+      this.#sources.add(ids);
       counters.deadLetters.value++;
       return true;
     } catch (error) {
+      this.#sources.invalidate();
       report(`a dead letter cannot be stored: ${errorMessage(error)}`);
       return isStorageError(error, 'BATCH_TOO_LARGE');
     }
@@ -162,10 +165,11 @@ export class BridgeDeadLetters {
     return { stored: { headers: [], ...record, offset: history.offset }, history };
   }
 
-  async #letterFor(refused: Refused, shard: Shard): Promise<RecordToWrite> {
+  async #letterFor(refused: Refused, ids: readonly string[], shard: Shard): Promise<RecordToWrite> {
     const { ctx } = this.#options;
     const { direction, place } = refused;
-    const { stored, history } = this.#partsOf(refused);
+    const { stored, history: basics } = this.#partsOf(refused);
+    const history = { ...basics, ...(ids.length > 0 && { source: ids.join(',') }) };
     const whole = toDeadLetter(stored, history, ctx.clock.wall());
     if (validateRecord({ shard, record: whole }) === undefined) return whole;
     if (direction === 'in') history.topic = NO_RETRY;
@@ -196,6 +200,17 @@ async function safeguardsFor(topic: Topic, storage: StorageAdapter & Volatility)
     maxMessageBytes: Math.min(settings.maxMessageBytes, storage.maxBatchBytes?.(sessions) ?? Infinity),
     ...(settings.archive.to === engine && { archive: { to: NO_ARCHIVE } }),
   };
+}
+
+/**
+ * What identifies an outgoing message: its place in the log, and its content if it is retained, since it is then also
+ * offered without a place. MQTT gives an incoming message no identity that outlasts its acknowledgement.
+ */
+function sourceIdsOf({ direction, message, place }: Refused): string[] {
+  if (direction === 'in') return [];
+  const key = keyOf(message);
+  const inLog = place ? [`${place.shard.topic.id} ${place.shard.index} ${place.offset} ${key}`] : [];
+  return message.retain ? [...inLog, key] : inLog;
 }
 
 function keyOf({ topic, payload }: Message): string {
