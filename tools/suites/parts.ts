@@ -162,7 +162,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   'readers-year': {
     what: 'a simulated year of readers that sleep for weeks',
-    inputs: [...NODE, ...amqp],
+    inputs: [...NODE, ...amqp, ...rocketmq],
     run: 'ROBUST_TEST_WEEKS=52 vitest run --project "long*" server/test/features/readers/year.long.test.ts',
   },
   'key-value': {

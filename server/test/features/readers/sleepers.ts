@@ -1,11 +1,18 @@
 /** Readers for `year.long.test.ts`. None is connected between `begin` and `wake`, which returns its messages. */
+import { once } from 'node:events';
+import { decodeRecords } from '@robustmq/core';
 import { connect } from 'amqplib';
+import rhea from 'rhea';
 import { expect } from 'vitest';
+import { decodeResponse } from '../../../../brokers/kafka/test/support/core-client.ts';
+import { RawClient } from '../../../../brokers/kafka/test/support/raw-client.ts';
 import { Peer } from '../../../../brokers/mqtt/test/peer.ts';
+import { rawClient } from '../../../../brokers/rocketmq/test/grpc/apache.ts';
 import { bridgesAt } from '../../../../test/support/bridge-site.ts';
 import { portOf, urlOf } from '../../support/node-fixture.ts';
 
 const MQTT_3 = { version: 4, clean: false };
+const [SHARE_HEARTBEAT, SHARE_FETCH, SHARE_ACKNOWLEDGE] = [76, 78, 79];
 const MQTT_5 = { clean: false, properties: { sessionExpiryInterval: 30 * 86_400 } };
 
 export function readersOf(site) {
@@ -14,7 +21,11 @@ export function readersOf(site) {
     'MQTT 5': session(site, { login: MQTT_5, name: 'to/new', qos: 2 }),
     shared: session(site, { login: MQTT_5, name: 'to/any', qos: 1, prefix: '$share/workers/' }),
     queue: queue(site),
+    'share group': shareGroup(site),
+    RocketMQ: rocketGroup(site),
     AMQP: amqpQueue(site),
+    'AMQP stream': amqpStream(site),
+    'AMQP 1.0': durableSubscription(site),
     'dead letters': deadLetters(site),
     bridge: bridge(site),
   };
@@ -91,22 +102,87 @@ function deadLetters(site) {
   };
 }
 
-function amqpQueue(site) {
-  const inChannel = async (use) => {
-    const connection = await connect(`amqp://127.0.0.1:${portOf(site.node, 'amqp')}`);
-    const result = await use(await connection.createConfirmChannel());
-    await connection.close();
-    return result;
-  };
+function shareGroup(site) {
+  async function wake(count) {
+    const client = await RawClient.connect(portOf(site.node, 'kafka'));
+    const call = async (apiKey, fields) => {
+      client.send(apiKey, 1, { groupId: 'sharing', memberId: 'member', ...fields });
+      return decodeResponse(await client.frame(), apiKey, 1);
+    };
+    const join = () => call(SHARE_HEARTBEAT, { memberEpoch: 0, subscribedTopicNames: ['events'] });
+    await expect.poll(join, { timeout: 30_000 }).toMatchObject({ errorCode: 0 });
+    const topicId = site.node.storage.topic('events').id;
+    const topics = (acknowledgementBatches) => [
+      { topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] },
+    ];
+    const got = [];
+    for (let epoch = 0; ;) {
+      const maxWaitMs = got.length < count ? 20_000 : 0;
+      const limits = { maxWaitMs, minBytes: 1, maxRecords: 100, batchSize: 100, forgottenTopicsData: [] };
+      const answer = await call(SHARE_FETCH, { ...limits, shareSessionEpoch: epoch++, topics: topics([]) });
+      const { acquiredRecords = [], records } = answer.responses[0]?.partitions[0] ?? {};
+      if (acquiredRecords.length === 0) break;
+      for (const { offset, value } of recordsIn(Buffer.concat([records].flat())))
+        if (acquiredRecords.some(({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset))
+          got.push(`${Buffer.from(value)}`);
+      const accepted = acquiredRecords.map((range) => ({ ...range, acknowledgeTypes: [1] }));
+      await call(SHARE_ACKNOWLEDGE, { shareSessionEpoch: epoch++, topics: topics(accepted) });
+    }
+    await call(SHARE_HEARTBEAT, { memberEpoch: -1 });
+    client.close();
+    return got;
+  }
   return {
-    begin: () => inChannel((channel) => channel.assertQueue('tasks')),
-    send: (messages) =>
-      inChannel((channel) => {
-        for (const message of messages) channel.sendToQueue('tasks', Buffer.from(message));
-        return channel.waitForConfirms();
-      }),
+    async begin() {
+      await api(site, 'topics', { name: 'events', settings: { shards: 1 } });
+      await wake(0);
+    },
+    send: (messages) => write(site, 'events', messages),
+    wake,
+  };
+}
+
+function* recordsIn(batches) {
+  for (let at = 0; at < batches.length; at += 12 + batches.readInt32BE(at + 8)) yield* decodeRecords(batches, {}, at);
+}
+
+function rocketGroup(site) {
+  const [group, topic] = [{ name: 'kitchen' }, { name: 'meals' }];
+  async function wake(count) {
+    const client = rawClient(portOf(site.node, 'rocketmq'));
+    const got = [];
+    for (;;) {
+      const { messages } = await client.receive({
+        group,
+        messageQueue: { topic },
+        invisibleDuration: { seconds: 60 },
+        longPollingTimeout: got.length < count ? { seconds: 20 } : { nanos: 1_000_000 },
+      });
+      if (messages.length === 0) return got;
+      got.push(...messages.map(({ body }) => `${body}`));
+      const entries = messages.map(({ systemProperties: { messageId, receiptHandle } }) => ({
+        messageId,
+        receiptHandle,
+      }));
+      expect(await client.code('AckMessage', { group, topic, entries })).toBe('OK');
+    }
+  }
+  return {
+    async begin() {
+      await api(site, 'topics', { name: topic.name, settings: { shards: 1 } });
+      await wake(0);
+    },
+    send: (messages) => write(site, topic.name, messages),
+    wake,
+  };
+}
+
+function amqpQueue(site) {
+  return {
+    begin: () => inChannel(site, (channel) => channel.assertQueue('tasks')),
+    send: (messages) => sendOverAmqp(site, '', 'tasks', messages),
     wake: () =>
-      inChannel(async (channel) => {
+      inChannel(site, async (channel) => {
         const got = [];
         for (let one = await channel.get('tasks'); one; one = await channel.get('tasks')) {
           got.push(`${one.content}`);
@@ -116,6 +192,60 @@ function amqpQueue(site) {
         return got;
       }),
   };
+}
+
+/** Over AMQP, the consumer of a stream stores its offset itself. A stream without limits keeps everything. */
+function amqpStream(site) {
+  let next = 0;
+  return {
+    begin: () => inChannel(site, (channel) => channel.assertQueue('log', { arguments: { 'x-queue-type': 'stream' } })),
+    send: (messages) => sendOverAmqp(site, '', 'log', messages),
+    wake: (count) =>
+      inChannel(site, async (channel) => {
+        const got = [];
+        const take = ({ content, properties }) => {
+          got.push(`${content}`);
+          next = properties.headers['x-stream-offset'] + 1;
+        };
+        await channel.prefetch(100);
+        await channel.consume('log', take, { arguments: { 'x-stream-offset': next } });
+        await expect.poll(() => got.length, { timeout: 30_000 }).toBeGreaterThanOrEqual(count);
+        return got;
+      }),
+  };
+}
+
+function durableSubscription(site) {
+  async function wake(count) {
+    const options = { host: '127.0.0.1', port: portOf(site.node, 'amqp'), reconnect: false };
+    const connection = rhea.create_container({ id: 'reader' }).connect(options);
+    const source = { address: '/topic/news', durable: 2, expiry_policy: 'never' };
+    const link = connection.open_receiver({ name: 'news', source });
+    const got = [];
+    link.on('message', ({ message }) => got.push(`${message.body.content}`));
+    await once(link, 'receiver_open');
+    await expect.poll(() => got.length, { timeout: 30_000 }).toBeGreaterThanOrEqual(count);
+    link.detach();
+    await once(link, 'receiver_close');
+    connection.close();
+    await once(connection, 'connection_close');
+    return got;
+  }
+  return { begin: () => wake(0), send: (messages) => sendOverAmqp(site, 'amq.topic', 'news', messages), wake };
+}
+
+function sendOverAmqp(site, exchange, key, messages) {
+  return inChannel(site, (channel) => {
+    for (const message of messages) channel.publish(exchange, key, Buffer.from(message));
+    return channel.waitForConfirms();
+  });
+}
+
+async function inChannel(site, use) {
+  const connection = await connect(`amqp://127.0.0.1:${portOf(site.node, 'amqp')}`);
+  const result = await use(await connection.createConfirmChannel());
+  await connection.close();
+  return result;
 }
 
 /** Receives `count` messages, and any that follow at once. */

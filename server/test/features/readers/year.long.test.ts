@@ -31,7 +31,13 @@ test(`readers that sleep for weeks get all that they are owed (seed ${seed})`, {
   const remote = await startNode(await configIn(join(folder, 'remote')), { logger: silentLogger });
   const link = await Link.open(portOf(remote, 'mqtt'));
   const bridge = { name: 'cloud', address: link.address, topics: [{ pattern: 'up/#', direction: 'out', qos: 1 }] };
-  const sets = ['brokers.amqp.port=0', 'storage.maintenanceIntervalMs=100ms', bridgesSetting([bridge])];
+  const sets = [
+    'brokers.amqp.port=0',
+    'brokers.rocketmq.port=0',
+    'brokers.rocketmq.remoting.port=0',
+    'storage.maintenanceIntervalMs=100ms',
+    bridgesSetting([bridge]),
+  ];
   const config = await configIn(folder, sets);
   const start = () => startNode(config, { logger: silentLogger, clock });
   const site = { node: await start(), remote, link };
