@@ -136,8 +136,9 @@ export {
   /** @deprecated */
   subscriptionWants as wants,
 } from './mqtt/fanout/subscription.ts';
-export { type Destination, type MappingRule, type NamedTopic, TopicMapping } from './mqtt/mapping/mapping.ts';
+export { TopicMapping } from './mqtt/mapping/mapping.ts';
 export { type Route, TopicRouter } from './mqtt/mapping/router.ts';
+export type { Destination, MappingRule, NamedTopic } from './mqtt/mapping/rule-set.ts';
 export { SubscriptionTrie } from './mqtt/mapping/trie.ts';
 export {
   type Message,

@@ -55,7 +55,9 @@ export { GroupProgressStore } from './mqtt/fanout/group-progress.ts';
 export { holdFilters, indexedFeed } from './mqtt/fanout/indexed-feed.ts';
 export { OffsetRanges } from './mqtt/fanout/offset-ranges.ts';
 export { type StartEpochs, subscriptionWants } from './mqtt/fanout/subscription.ts';
-export { hasMqttName } from './mqtt/mapping/mapping.ts';
+export { lateRouter } from './mqtt/late-router.ts';
+export { MappingHistory } from './mqtt/mapping/history.ts';
+export { hasMqttName } from './mqtt/mapping/rule-set.ts';
 export { StringCache } from './mqtt/message/string-cache.ts';
 export { DEFAULT_NAME_INDEX_BYTES } from './mqtt/name-index/name-index.ts';
 export { isEnrolled } from './mqtt/retained/enrolled-topics.ts';
@@ -116,6 +118,7 @@ export {
 export { autoCreateTopic, createTopicFor, reportAutoCreated, type TopicRequest } from './topics/create-topic.ts';
 export { followTopics } from './topics/follow-topics.ts';
 export { intakeRefusal } from './topics/intake-topic.ts';
+export { addLateRouter } from './topics/late-appends.ts';
 export { mayNameTopic, swapSeparators } from './topics/mqtt-names.ts';
 export {
   BRIDGE_DEAD_LETTER_PREFIX,

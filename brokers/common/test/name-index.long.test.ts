@@ -81,7 +81,11 @@ class World {
   async surplus(index, filters = FILTERS[0], start = 0) {
     const read = new Set();
     for (let from = start, end = this.names.length; from < end;) {
-      const { to, offsets } = await index.find({ ...prefixesOf(mapping, 'mqtt', filters), from, end });
+      const { to, offsets } = await index.find({
+        ...prefixesOf(mapping, { name: 'mqtt', internal: false }, filters),
+        from,
+        end,
+      });
       expect(to).toBeGreaterThan(from);
       for (const offset of offsets ?? Array.from({ length: to - from }, (_, at) => from + at)) read.add(offset);
       from = to;

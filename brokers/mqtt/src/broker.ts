@@ -13,6 +13,7 @@ import {
   TopicRouter,
 } from '@robustmq/broker-common';
 import {
+  addLateRouter,
   Bridge,
   CatchAllNames,
   ConnectionGate,
@@ -21,6 +22,8 @@ import {
   GroupProgressStore,
   identify,
   indexedFeed,
+  lateRouter,
+  MappingHistory,
   reserveTopics,
   TickBudget,
   watchIsolation,
@@ -98,6 +101,7 @@ export class MqttBroker implements Broker {
   readonly #bridges: Bridges;
   readonly #gate: ConnectionGate;
   readonly #unwatchIsolation: () => void;
+  #history: MappingHistory | undefined;
   #listeners: readonly OpenListener[] = [];
   #closing: Promise<void> | undefined;
 
@@ -151,6 +155,7 @@ export class MqttBroker implements Broker {
     const traffic = countTraffic(metrics);
     const rights = new NameRights(ctx, mapping);
     const router = new TopicRouter(storage, mapping, ctx.authorizer);
+    addLateRouter(storage, lateRouter(mapping, router));
     const direct = new Publishing(router, publisher, retained, unroutable, ctx.later);
     direct.schemas = ctx.schemas;
     const mayPublish = (principal: Principal, name: string): boolean =>
@@ -280,10 +285,13 @@ export class MqttBroker implements Broker {
     const { config, storage, clock, logger, metrics } = ctx;
     const mapping = new TopicMapping(config.mappings, config.catchAll);
     reserveTopics(storage, mapping);
+    const history = ctx.meta && (await MappingHistory.open(ctx, ctx.meta, mapping));
     const cluster = ctx.nodes && { nodes: ctx.nodes, broker: ctx.instance };
     const expired = (): void => void broker.#feed.expired.value++;
     const retained = new Retained({ storage, mapping, clock, logger, metrics, cluster, expired });
     const broker: MqttBroker = new MqttBroker(ctx, mapping, retained);
+    broker.#history = history;
+    if (history !== undefined) history.onChange = () => broker.#feed.remap();
     const names = new CatchAllNames({
       topic: mapping.catchAll,
       mayHold: (topic, filter) => mapping.mayHold(topic, filter),
@@ -359,6 +367,7 @@ export class MqttBroker implements Broker {
     for (const connection of this.#connections) connection.destroy();
     this.#services.claims?.close();
     this.#readers.close();
+    await this.#history?.close();
     await Promise.all(this.#listeners.map((listener) => listener.close?.()));
     await Promise.all([this.#closeGroups(), this.#services.sessions.close()]);
     await this.#services.events.close();

@@ -1,4 +1,4 @@
-import { hasWildcard, type TopicMapping, topicInTenant } from '@robustmq/broker-common';
+import { filterMatches, hasWildcard, type TopicMapping, topicInTenant } from '@robustmq/broker-common';
 import { hasMqttName, type MqttResource, mayNameTopic } from '@robustmq/broker-common/internal';
 import type { Authorizer, BrokerContext, Operation, Principal, StorageAdapter, Topic } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
@@ -11,6 +11,8 @@ export class NameRights {
   readonly #authorizer: Authorizer;
   readonly #mapping: TopicMapping;
   readonly #isTaken = (name: string): boolean => hasMqttName(this.#storage.topic(name));
+  /** Where the previous name is stored. A message is checked once for each of its subscribers. */
+  #last: { readonly name: string; readonly isTaken: boolean; readonly topic: string } | undefined;
 
   constructor({ storage, authorizer }: Pick<BrokerContext, 'storage' | 'authorizer'>, mapping: TopicMapping) {
     this.#storage = storage;
@@ -29,37 +31,53 @@ export class NameRights {
   }
 
   /**
-   * Whether a user's right to a name covers its messages in this topic. A rule for the topic that has taken the name
-   * does not cover the earlier messages in the catch-all topic.
+   * Whether a user's right to a name covers its messages in this topic. A rule for the topic that stores the name now
+   * does not cover its earlier messages in another topic.
    */
   allowsIn(principal: Principal, operation: Operation, name: string, topic: Topic, filters?: Filters): boolean {
-    if (topic.name !== this.#mapping.catchAll) return true;
-    if (!this.#isTaken(name) && !this.#mapping.givesOwnName(name)) return true;
-    return this.#allowsInCatchAll(principal, operation, name, filters);
+    if (!this.#hasLeft(name, topic)) return true;
+    const inTopic = { topics: () => [topic.name], isMqttOnly: () => !this.wasNameOf(name, topic) };
+    return wouldAllow(this.#authorizer, principal, operation, {
+      ...this.resourceOf(principal, name, filters),
+      ...inTopic,
+    });
+  }
+
+  /** Whether a name or filter reaches the topic only by the topic's own MQTT name, which a mapping has since taken. */
+  wasNameOf(name: string, topic: Topic): boolean {
+    const isNamed = topic.name !== this.#mapping.catchAll && hasMqttName(topic) && filterMatches(name, topic.name);
+    return isNamed && this.#hasLeft(name, topic);
   }
 
   /** For a refused publish: whether the user could publish to the name if no topic had it. */
   isLostToTopic(principal: Principal, name: string): boolean {
-    return !this.isMqttOnly(name) && this.#allowsInCatchAll(principal, 'write', name);
-  }
-
-  #allowsInCatchAll(principal: Principal, operation: Operation, name: string, filters?: Filters): boolean {
+    if (this.isMqttOnly(name)) return false;
     const inCatchAll = { topics: () => [this.#mapping.catchAll], isMqttOnly: () => true };
-    const resource = { ...this.resourceOf(principal, name, filters), ...inCatchAll };
-    return wouldAllow(this.#authorizer, principal, operation, resource);
+    return wouldAllow(this.#authorizer, principal, 'write', { ...this.resourceOf(principal, name), ...inCatchAll });
   }
 
   /** Whether a name or filter reaches topics only through mappings and the catch-all, and none by the topic's name. */
   isMqttOnly(name: string): boolean {
     if (!mayNameTopic(name)) return true;
-    if (hasWildcard(name)) return this.#topicsOf(name).length === this.#mapping.configured(name).length;
+    if (hasWildcard(name)) return this.#topicsOf(name).length === this.#mapping.current.configured(name).length;
     const { topic, isMapped } = this.#mapping.destination(name, this.#isTaken);
     return isMapped ?? topic !== name;
   }
 
-  /** The topics that a name is written to, or that a filter reads from. */
+  /** Whether new messages with this name or filter are stored only in other topics. */
+  #hasLeft(name: string, topic: Topic): boolean {
+    const { current, hasChanged } = this.#mapping;
+    if (!hasChanged) return topic.name === current.catchAll && (this.#isTaken(name) || current.givesOwnName(name));
+    if (hasWildcard(name)) return !current.mayHold(topic, name);
+    const isTaken = this.#isTaken(name);
+    if (this.#last?.name !== name || this.#last.isTaken !== isTaken)
+      this.#last = { name, isTaken, topic: current.destination(name, () => isTaken).topic };
+    return this.#last.topic !== topic.name;
+  }
+
+  /** The topics that new messages with a name or filter are stored in. */
   #topicsOf(name: string): string[] {
-    const mapping = this.#mapping;
+    const mapping = this.#mapping.current;
     if (!hasWildcard(name)) return [mapping.destination(name, this.#isTaken).topic];
     const existing = [...this.#storage.topics()].filter((topic) => mapping.mayHold(topic, name));
     return [...new Set([...mapping.configured(name), ...existing.map((topic) => topic.name)])];

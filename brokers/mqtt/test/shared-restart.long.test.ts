@@ -116,7 +116,7 @@ test.each([true, false])(
       .poll(async () => (await cluster.rows()).map(({ value }) => Buffer.from(value)).join())
       .toContain('[[1,6]]');
     // a restored snapshot uses the offsets after its cut again
-    expect((await cluster.rows()).filter(({ key }) => isSavedRow(key))).toEqual([]);
+    expect((await cluster.rows()).map(({ key }) => key).filter(isSavedRow)).toEqual(['brokers/mqtt/mappings/1']);
     await node.kill();
     const restarted = await cluster.start(1, { isAlone });
     await publish(restarted, ['new']);

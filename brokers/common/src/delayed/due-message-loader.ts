@@ -1,6 +1,7 @@
 import { RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
 import { STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
 import { validateRecord } from '../state/target.ts';
+import { rerouted } from '../topics/late-appends.ts';
 import { shardOf } from '../topics/partitioner.ts';
 import { priorityShardOf } from '../topics/priority-shard.ts';
 import { AuthorCheck } from './author-check.ts';
@@ -135,14 +136,16 @@ export class DueMessageLoader {
     const capacities = new TopicCapacities(this.#port.storage);
     for (const entry of due) {
       const { offset } = entry;
-      const message = read.get(offset);
+      let message = read.get(offset);
       if (message === undefined) {
         await run({ type: 'drop', offset });
         continue;
       }
-      const { key, address } = message;
-      const dueAt = address.cron === undefined ? message.dueAt : entry.dueAt;
+      const { key } = message;
+      const dueAt = message.address.cron === undefined ? message.dueAt : entry.dueAt;
       try {
+        message = (await this.#rerouted(message)) ?? message;
+        const { address } = message;
         const topic = this.#topicOf(address);
         if (topic === undefined) {
           if (!(await this.#isTopicDeleted(message, deleted)))
@@ -166,7 +169,7 @@ export class DueMessageLoader {
         batches.delete(shard);
         await this.#deliver(shard, batch.parcels);
       } catch (error) {
-        await run({ type: 'postpone', message: { offset, dueAt }, error, topicId: this.#topicOf(address)?.id });
+        await run({ type: 'postpone', message: { offset, dueAt }, error, topicId: this.#topicOf(message.address)?.id });
       }
     }
     for (const [shard, { parcels }] of batches) await this.#deliver(shard, parcels);
@@ -208,6 +211,18 @@ export class DueMessageLoader {
       else if (backlog.instance === settings.engine) found = backlog;
     }
     return found;
+  }
+
+  /** An MQTT message goes where its name is stored when it is due. */
+  async #rerouted(message: ReadMessage): Promise<ReadMessage | undefined> {
+    const { shard: _, isMapped: __, ...address } = message.address;
+    const [topic, name] = [this.#topicOf(address), address.mqttName];
+    if (topic === undefined || name === undefined) return undefined;
+    const route = await rerouted(this.#port.storage, { topic, name, record: message.record });
+    if (route === undefined) return undefined;
+    const target = { topic: route.topic.name, topicId: route.topic.id };
+    const { isMapped } = route;
+    return { ...message, record: route.record, address: { ...address, ...target, ...(isMapped && { isMapped }) } };
   }
 
   #topicOf({ topic, topicId }: Address): Topic | undefined {

@@ -20,6 +20,7 @@ import { retryUntil } from '../retry-until.ts';
 import { keyOf } from '../state/record-format.ts';
 import { sizeOf, validateRecord } from '../state/target.ts';
 import { createTopicFor } from '../topics/create-topic.ts';
+import { requireSameName } from '../topics/late-appends.ts';
 import { murmur2, shardOf } from '../topics/partitioner.ts';
 import { priorityShardOf } from '../topics/priority-shard.ts';
 import { type Ask, type DeadLetterRecord, idOf, type PendingDeadLetters, partsOf } from './commands.ts';
@@ -183,6 +184,8 @@ export class DeadLetters {
       await this.drop(letter);
       return answer === 'done';
     }
+    if (history.kind === 'subscription' || history.kind === 'bridge')
+      await requireSameName(storage, shard, history.offset, record);
     const again = toRetry(record, history.retries, clock.wall());
     if (!mayReachAll && (await hasOtherReader(storage, history, shard, again))) {
       const why = answer === undefined ? 'cannot be given a message alone' : NOT_RETRIED[answer];

@@ -79,6 +79,11 @@ export function reserveTopics(storage: StorageAdapter, mapping: Mapping): Readon
   return topics;
 }
 
+/** Whether this node has an MQTT broker, which may still be opening. */
+export function runsMqtt(storage: StorageAdapter): boolean {
+  return servicesOf(storage).get(MappedTopics) !== undefined;
+}
+
 export function isReservedTopic(storage: StorageAdapter, name: string): boolean {
   return servicesOf(storage).get(MappedTopics)?.has(name) === true;
 }

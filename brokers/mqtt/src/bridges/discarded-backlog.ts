@@ -1,5 +1,5 @@
 /** Counts the backlog that a bridge gives up because its rules were edited. */
-import { filterCovers, fromRecord, TopicMapping } from '@robustmq/broker-common';
+import { filterCovers, fromRecord, type TopicMapping } from '@robustmq/broker-common';
 import { RecordReader, readSkippingTrimmed } from '@robustmq/broker-common/internal';
 import { type BrokerContext, Pace, type Shard, type StoredRecord } from '@robustmq/core';
 import { shardAt } from '../session/persistent-session.ts';
@@ -19,6 +19,7 @@ export interface StoredBacklog {
 
 interface Options {
   readonly ctx: BrokerContext<MqttSettings>;
+  readonly mapping: TopicMapping;
   readonly counters: BridgeCounters;
   readonly localClientId: string;
   readonly signal: AbortSignal;
@@ -27,13 +28,12 @@ interface Options {
 
 /** @throws as a read */
 export async function countDiscarded(backlog: StoredBacklog, configured: Filters, options: Options): Promise<void> {
-  const [{ filters, next }, { ctx, counters, localClientId, mayRead }] = [backlog, options];
+  const [{ filters, next }, { ctx, mapping, counters, localClientId, mayRead }] = [backlog, options];
   const kept = [...configured.keys()];
   const isKept = (name: string): boolean => kept.some((filter) => filterCovers(filter, name));
   // messages of QoS 0 are not kept for a link that is down, so they are no backlog
   const removed = filters.filter(({ filter, qos }) => qos > 0 && !isKept(filter));
   if (removed.length === 0) return;
-  const mapping = new TopicMapping(ctx.config.mappings, ctx.config.catchAll);
   // a shard without a position was created after the session was last stored
   const known = new Set(next.map(([topicId, index]) => `${topicId}/${index}`));
   const newer = [...ctx.storage.topics()]
@@ -55,7 +55,7 @@ export async function countDiscarded(backlog: StoredBacklog, configured: Filters
       start: since?.find(([topicId, index]) => topicId === shard.topic.id && index === shard.index)?.[2] ?? from,
     }));
     for await (const record of recordsBetween(shard, from, to, options)) {
-      const { message, client } = fromRecord(shard.topic, record, mapping) ?? {};
+      const { message, client } = fromRecord(shard.topic, record, mapping.at(shard, record.offset)) ?? {};
       if (message === undefined || message.qos === 0 || client === localClientId) continue;
       const { topic } = message;
       const wasDue = starts.some(({ filter, start }) => record.offset >= start && filterCovers(filter, topic));

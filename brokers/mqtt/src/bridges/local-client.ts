@@ -1,5 +1,12 @@
 import { Duplex } from 'node:stream';
-import { ANONYMOUS, type ClientLog, type LiveFeed, type Message, type ShardOffset } from '@robustmq/broker-common';
+import {
+  ANONYMOUS,
+  type ClientLog,
+  type LiveFeed,
+  type Message,
+  type ShardOffset,
+  type TopicMapping,
+} from '@robustmq/broker-common';
 import { lruSet } from '@robustmq/broker-common/internal';
 import { type Clock, isStorageError, type Principal, type RobustError, type Shard } from '@robustmq/core';
 import { Condition, isShardLimitError } from '@robustmq/core/internal';
@@ -79,6 +86,7 @@ export class LocalClient extends Connection {
   /** The held messages that are in flight, by packet id. */
   readonly retried: Map<number, HeldMessage> = new Map();
   readonly #stream: Duplex;
+  readonly mapping: TopicMapping;
   readonly #feed: LiveFeed;
   readonly #clock: Clock;
   /** The incoming messages that are being stored, by token. Token 0 has the latest of QoS 0. */
@@ -110,6 +118,7 @@ export class LocalClient extends Connection {
     super(stream, own, log, { ...address, endpoint: address, listener: 'bridge' });
     this.#stream = stream;
     this.#feed = services.feed;
+    this.mapping = services.feed.mapping;
     const scope = { mayReadFrom: this.mayReadFrom.bind(this) };
     this.retained = {
       find: (filter, keeps, after) => services.retained.find(filter, keeps, after, scope),

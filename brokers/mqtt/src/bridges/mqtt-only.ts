@@ -12,7 +12,8 @@ export type Reach = Pick<BridgeSettings, 'topics' | 'mqttOnly'>;
  */
 export function limitedToMqtt(services: ConnectionServices, bridge: Reach): ConnectionServices {
   const { directPublishing, publishing, rights } = services;
-  const [incoming, reads] = [namedTopicsOf(bridge, 'in'), readsOf(bridge, rights)];
+  const [incoming, outgoing] = [namedTopicsOf(bridge, 'in'), namedTopicsOf(bridge, 'out')];
+  const reads = readsOf(bridge, rights);
   const mayWrite = (name: string): boolean => incoming.has(name) || rights.isMqttOnly(name);
   return {
     ...services,
@@ -20,6 +21,7 @@ export function limitedToMqtt(services: ConnectionServices, bridge: Reach): Conn
     checksEachName: true,
     authorize: (_, operation, name) => operation === 'read' || mayWrite(targetName(name)),
     mayRead: (_, name) => reads(name),
+    mayReadFrom: (_, name, topic) => outgoing.has(name) || !rights.wasNameOf(name, topic),
   };
 }
 

@@ -199,7 +199,13 @@ export class RunningBridge {
     await local.storeFilters();
     if (local.hasEnded) throw new Error(await local.ended);
     this.#isOpen = true;
-    const counting = { ...this.#options, signal: this.#stop.signal, mayRead: (name: string) => local.mayRead(name) };
+    const { mapping } = local;
+    const counting = {
+      ...this.#options,
+      mapping,
+      signal: this.#stop.signal,
+      mayRead: (name: string) => local.mayRead(name),
+    };
     countDiscarded(local.storedBacklog, this.#rules.out.filters, counting).catch((error: unknown) =>
       this.#report(`the backlog of a removed rule was discarded, and cannot be counted: ${errorMessage(error)}`),
     );

@@ -1,3 +1,4 @@
+import { TopicMapping } from '@robustmq/broker-common';
 import { silentLogger, systemClock } from '@robustmq/core';
 import { readerHoldsOn } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
@@ -182,7 +183,8 @@ test("a removed rule's backlog is counted in a topic for which a killed node sto
   for (const name of ['s/a', 'kept/a', 's/b']) await device.publish(name, 'x');
   const dropped = [];
   await countDiscarded({ filters: [{ filter: 's/#', qos: 1 }], next: [] }, new Map(), {
-    ctx: { storage, clock: systemClock, logger: silentLogger, config: { mappings: [], catchAll: 'mqtt' } },
+    ctx: { storage, clock: systemClock, logger: silentLogger },
+    mapping: new TopicMapping([], 'mqtt'),
     counters: { drop: (_direction, _reason, name) => dropped.push(name) },
     localClientId: 'bridge',
     signal: new AbortController().signal,

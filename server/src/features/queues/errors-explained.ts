@@ -17,6 +17,11 @@ export const ERRORS: Explanations = {
     means: 'The shard of `__queues` that would store this queue already holds 10,000 queues.',
     todo: 'Delete unused queues.',
   },
+  RETRY_LOSES_NAME: {
+    means:
+      'The dead letter is an MQTT message, and the mappings have changed since it was stored. In its topic, a retry would have another MQTT name or none. The letter is kept.',
+    todo: 'Read it with `dead show`, publish it again, and use `dead drop`. Or restart with the earlier mappings and retry it.',
+  },
   RETRY_REACHES_ALL: {
     means:
       'The reader that failed on the dead letter cannot be given a message alone, or no longer exists. A retry would append the message to its topic, where every reader gets it again.',

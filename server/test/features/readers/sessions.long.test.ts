@@ -64,6 +64,22 @@ async function start(sets = []) {
 }
 
 describe('under the built-in retention', { timeout: 120_000 }, () => {
+  test('a session keeps its messages for weeks after a mapping has taken their name', async () => {
+    const site = await start();
+    await site.sleeper('pump', 'commands/pump');
+    await site.publish('commands/pump', ['a', 'b']);
+    await site.publish('readings/other', Array(20).fill('x'.repeat(100)));
+    const mapped = ['brokers.mqtt.mappings=[{match: "commands/#", topic: commands}]'];
+    await site.restartAfter(9 * DAY, mapped);
+    await eventually(site.stored).toEqual(['a', 'b']);
+    await site.publish('commands/pump', ['c']);
+    await site.restartAfter(9 * DAY, mapped);
+    const returned = await site.connect('pump');
+    expect(await returned.atLeast(3)).toEqual(['a', 'b', 'c']);
+    await returned.leave();
+    await eventually(site.stored).toEqual([]);
+  });
+
   test.each([
     ['MQTT 3', { version: 4, clean: false }, 1],
     ['MQTT 5', SESSION, 2],

@@ -50,9 +50,12 @@ export class FeedReader {
     const now = deletionTime(this.#options.clock);
     const { topic } = shard;
     for (const record of stored) {
-      const known = fromRecord(topic, record, this.#options.mapping);
+      const naming = this.#options.mapping.at(shard, record.offset);
+      const known = fromRecord(topic, record, naming);
       const message = known && withExpiry(known.message, record, topic.settings);
       if (message === undefined) {
+        // the topic is read only for the messages from before its mapping was removed
+        if (!naming.mayHold(topic, '#') && !this.#options.mapping.current.topics.has(topic.name)) continue;
         this.#counters.unnamed.value++;
         omissionsIn(this.#options.storage, shard)('mqtt');
       } else if ((secondsLeft(message, now) ?? 1) <= 0) this.#counters.expired.value++;
@@ -98,7 +101,7 @@ export class FeedReader {
     const { logger } = this.#options;
     try {
       const record = this.#recent.record(shard, offset) ?? (await this.#readAt(shard, offset));
-      const known = record && fromRecord(shard.topic, record, this.#options.mapping);
+      const known = record && fromRecord(shard.topic, record, this.#options.mapping.at(shard, offset));
       if (record === undefined || known === undefined) return undefined;
       const message = withExpiry(known.message, record, shard.topic.settings);
       return { offset, message, client: known.client, stored: record };

@@ -71,10 +71,13 @@ export class FeedTails {
       this.#duplicates.set(filter, (this.#duplicates.get(filter) ?? 0) + 1);
       return;
     }
-    this.#changeTails(filter, (tails) => {
-      for (const topic of this.#candidateTopics(filter))
-        if (this.#options.mapping.mayHold(topic, filter)) this.#addTopic(tails, topic, 'end');
-    });
+    this.#readTopicsOf(filter);
+  }
+
+  /** Makes each filter read the topics that may hold its messages now, and no others. @returns all tail readers */
+  remap(): TailReader[] {
+    for (const filter of this.#filters.keys()) this.#readTopicsOf(filter);
+    return [...this.#tails.values()].map(({ reader }) => reader);
   }
 
   release(filter: string): void {
@@ -111,6 +114,16 @@ export class FeedTails {
 
   #entryOf(shard: Shard): TailEntry | undefined {
     return this.#tails.get(shardKey(shard));
+  }
+
+  #readTopicsOf(filter: string): void {
+    const { mapping } = this.#options;
+    this.#changeTails(filter, (tails) => {
+      for (const tail of tails)
+        if (!mapping.mayHold(tail.reader.shard.topic, filter) && tails.delete(tail)) this.#releaseTail(tail);
+      for (const topic of this.#candidateTopics(filter))
+        if (mapping.mayHold(topic, filter)) this.#addTopic(tails, topic, 'end');
+    });
   }
 
   /** Topics that the filter may read. A topic's name is a single level, so most filters match at most one. */
@@ -180,8 +193,7 @@ export class FeedTails {
    * filters match.
    */
   #filtersThatMayRead({ name }: Topic): Iterable<string> {
-    const { rules, catchAll } = this.#options.mapping;
-    if (name === catchAll || rules.some(({ topic }) => topic === name)) return this.#filters.keys();
+    if (this.#options.mapping.topics.has(name)) return this.#filters.keys();
     return [name, `${name}/#`, '+', '+/#', '#'];
   }
 }

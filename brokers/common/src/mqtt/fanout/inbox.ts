@@ -4,6 +4,7 @@ import { EMPTY_MAP, type LazyMap, withEntry } from '../../lazy-collections.ts';
 import { shardKey } from '../../log/shard-key.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { filterMatches } from '../../topics/mqtt-names.ts';
+import type { TopicMapping } from '../mapping/mapping.ts';
 import type { Message } from '../message/message.ts';
 import { CatchUpCursor, type CatchUpStart } from './catch-up-cursor.ts';
 import type { FeedRecord } from './feed-reader.ts';
@@ -34,6 +35,7 @@ export interface DeliverySink {
 /** The part of the live feed that an inbox uses. */
 export interface InboxFeed {
   readonly fellBehind: Counter;
+  readonly mapping: TopicMapping;
   scan(tail: TailReader): InboxScan;
   recordAt(shard: Shard, offset: number): Promise<FeedRecord | undefined>;
   /** The lowest offset that each filter which reads the tail may receive. Retries while `isWanted`. Never rejects. */
@@ -200,7 +202,7 @@ export class Inbox {
       this.#fallBehind(tail, { cursor: offset });
       return;
     }
-    if (this.sink.hasRoom(tail.shard)) {
+    if (this.mayTake(tail, offset)) {
       this.sink.take(delivery);
       return;
     }
@@ -208,10 +210,29 @@ export class Inbox {
     this.#fallBehind(tail, { cursor: offset, full: true });
   }
 
+  /**
+   * Whether the subscriber can take the message at this offset now. A change of the mapping moves names to other
+   * shards, so to keep them in order, a message waits for the backlog from before such a change.
+   */
+  mayTake(tail: TailReader, offset: number): boolean {
+    if (!this.sink.hasRoom(tail.shard)) return false;
+    const { mapping } = this.#feed;
+    if (!mapping.hasChanged) return true;
+    const period = mapping.periodOf(tail.shard, offset);
+    for (const [other, { ahead, cursor }] of this.#cursors)
+      if (other !== tail && !ahead && !other.stopped && mapping.periodOf(other.shard, cursor) < period) return false;
+    return true;
+  }
+
   /** Called when the queue has capacity again. */
   pump(): void {
-    for (const [tail, behind] of this.#cursors)
-      if (behind.full && !tail.stopped && this.sink.hasRoom(tail.shard)) this.#feed.scan(tail).hasRoom(this);
+    for (const [tail, { full, cursor }] of this.#cursors)
+      if (full && !tail.stopped && this.mayTake(tail, cursor)) this.#feed.scan(tail).hasRoom(this);
+  }
+
+  /** Called by the shared scan when it has no more backlog for the subscriber, which others may have waited for. */
+  backlogEnded(): void {
+    if (this.#feed.mapping.hasChanged) this.pump();
   }
 
   /** Called by the shared scan when the tail can deliver the rest. */

@@ -4,6 +4,7 @@ import { offsetAfterTrim } from '../../log/read-shard.ts';
 import { shardKey } from '../../log/shard-key.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { followTopics } from '../../topics/follow-topics.ts';
+import type { TopicMapping } from '../mapping/mapping.ts';
 import { SubscriptionTrie } from '../mapping/trie.ts';
 import { NameIndex } from '../name-index/name-index.ts';
 import { FeedReader, type FeedRecord } from './feed-reader.ts';
@@ -97,6 +98,15 @@ export class LiveFeed {
 
   get subscriptions(): number {
     return this.#trie.size;
+  }
+
+  get mapping(): TopicMapping {
+    return this.#options.mapping;
+  }
+
+  /** Call this when the mapping's periods have changed. Resolves when every subscription reads its topics. */
+  async remap(): Promise<void> {
+    await this.#starts.caughtUp(this.#tails.remap(), 0);
   }
 
   /** Whether any subscription on this node matches the name. */

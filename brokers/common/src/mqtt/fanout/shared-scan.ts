@@ -147,6 +147,7 @@ export class SharedScan {
     this.#quick.scheduler.close();
     this.#slow.scheduler.close();
     for (const wake of this.#wake) wake();
+    for (const inbox of this.#cursors.keys()) inbox.backlogEnded();
   }
 
   #newLane(): Lane {
@@ -387,6 +388,7 @@ export class SharedScan {
       behind?.detach(next);
       if (behind !== undefined) behind.ahead = true; // the tail delivers the rest
       if (next === this.#tail.position) inbox.caughtUp(this.#tail);
+      inbox.backlogEnded();
     }
     reader.attached.clear();
   }
@@ -403,7 +405,7 @@ export class SharedScan {
       return;
     }
     try {
-      if (inbox.sink.hasRoom(this.#tail.shard)) inbox.sink.take(delivery);
+      if (inbox.mayTake(this.#tail, offset)) inbox.sink.take(delivery);
       else {
         behind.full = true;
         this.#detach(reader, inbox, offset);

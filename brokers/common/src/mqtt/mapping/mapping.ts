@@ -1,193 +1,118 @@
-import { RobustError } from '@robustmq/core';
-import {
-  filterCovers,
-  filterMatches,
-  filtersMeet,
-  hasWildcard,
-  topicFilterProblem,
-  topicNameProblem,
-} from '../../topics/mqtt-names.ts';
-import { BRIDGE_DEAD_LETTER_PREFIX, leavesMqttName } from '../../topics/name-claims.ts';
+import { type Destination, type MappingRule, type NamedTopic, type Naming, RuleSet } from './rule-set.ts';
 
-/** Whether the topic exists, and has the MQTT name of the same spelling unless a mapping matches that name. */
-export function hasMqttName(topic: NamedTopic | undefined): boolean {
-  return topic?.internal === false && !leavesMqttName(topic);
+/** A time in which some node stored messages by one set of rules. */
+export interface Period {
+  readonly rules: RuleSet;
+  /** By topic id: where each shard ended once no node used the rules any more. Absent until then. */
+  readonly ends?: Readonly<Record<string, readonly number[]>> | undefined;
 }
 
-/** A mapping rule from the configuration: MQTT names that match it go to one topic. The first matching rule wins. */
-export interface MappingRule {
-  /** A topic filter: `sensors/#`. */
-  readonly match: string;
-  readonly topic: string;
-  /** The topic's shard count, if this rule creates it. */
-  readonly shards?: number;
-  /** The MQTT name, with `{key}` standing for the record's key. Defaults to `{key}`. */
-  readonly template?: string;
-}
-
-/** Where an MQTT name is written. */
-export interface Destination {
-  readonly topic: string;
-  readonly key: string;
-  /** Used if the topic has to be created. */
-  readonly shards: number | undefined;
-  /** Set if the MQTT name is also the topic's name, but a rule or the catch-all topic takes it like any other. */
-  readonly isMapped?: true;
-  /** Set if all records of the topic have this name, whatever their keys. */
-  readonly isKeyFree?: true;
-}
-
-/** What the mapping needs to know of a topic. */
-export interface NamedTopic {
-  readonly name: string;
-  readonly internal: boolean;
-  readonly annotations?: Readonly<Record<string, string>>;
+/** A shard of a topic. */
+interface Place {
+  readonly topic: NamedTopic;
+  readonly index: number;
 }
 
 /**
- * Maps the unbounded set of MQTT topic names onto a few topics, and back. It tries the rules, then a topic that has
- * the name, then the catch-all topic. It does no I/O: the caller says which topics exist.
+ * Relates MQTT names to topics. A new message is stored by the current rules. A stored message keeps its name when the
+ * rules change: it is named by the earliest period that includes its offset.
  */
-export class TopicMapping {
-  readonly rules: readonly MappingRule[];
-  readonly catchAll: string;
-  readonly #templates: readonly Template[];
-  /** The topics whose only rule gives them the MQTT name of the same spelling. */
-  readonly #namedByRule: ReadonlySet<string>;
+export class TopicMapping implements Naming {
+  readonly current: RuleSet;
+  #periods: readonly Period[];
+  #topics: ReadonlySet<string>;
+  /** Another node may still store messages by other rules. */
+  #isMixed = false;
 
   /** @throws MAPPING_INVALID */
   constructor(rules: readonly MappingRule[], catchAll: string) {
-    for (const [at, rule] of rules.entries()) checkRule(rule, at, catchAll);
-    this.rules = rules;
-    this.catchAll = catchAll;
-    this.#templates = rules.map((rule) => parseTemplate(rule.template ?? '{key}'));
-    const isOwnName = (rule: MappingRule): boolean => rule.match === rule.topic && hasDefaultTemplate(rule);
-    const others = new Set(rules.filter((rule) => !isOwnName(rule)).map(({ topic }) => topic));
-    this.#namedByRule = new Set(rules.map(({ topic }) => topic).filter((topic) => !others.has(topic)));
+    this.current = new RuleSet(rules, catchAll);
+    this.#periods = [{ rules: this.current }];
+    this.#topics = this.current.topics;
+  }
+
+  get rules(): readonly MappingRule[] {
+    return this.current.rules;
+  }
+
+  get catchAll(): string {
+    return this.current.catchAll;
+  }
+
+  /** The catch-all topics and the targets of the rules, in all periods. */
+  get topics(): ReadonlySet<string> {
+    return this.#topics;
+  }
+
+  /** Whether messages may be stored by other rules than the current ones. */
+  get hasChanged(): boolean {
+    return this.#periods.length > 1;
+  }
+
+  /** `periods` are in the order in which they began. The current rules always apply to new records. */
+  setPeriods(periods: readonly Period[]): void {
+    const hasCurrent = periods.some(({ rules, ends }) => rules === this.current && ends === undefined);
+    this.#periods = hasCurrent ? periods : [...periods, { rules: this.current }];
+    this.#topics = new Set(this.#periods.flatMap(({ rules }) => [...rules.topics]));
+    this.#isMixed = this.#periods.filter(({ ends }) => ends === undefined).length > 1;
   }
 
   /** `exists` says whether a topic has this MQTT name. */
   destination(name: string, exists: (topic: string) => boolean): Destination {
-    for (const [at, rule] of this.rules.entries()) {
-      const key = this.#keyIn(at, name);
-      if (key === undefined) continue;
-      const destination = { topic: rule.topic, key, shards: rule.shards };
-      if (name !== rule.topic) return destination;
-      return { ...destination, isMapped: true, ...(this.#namedByRule.has(name) && { isKeyFree: true }) };
-    }
-    if (name !== this.catchAll && isTopicName(name) && !name.startsWith(BRIDGE_DEAD_LETTER_PREFIX) && exists(name))
-      return { topic: name, key: name, shards: undefined, isKeyFree: true };
-    return { topic: this.catchAll, key: name, shards: undefined, ...(name === this.catchAll && { isMapped: true }) };
+    const destination = this.current.destination(name, exists);
+    return this.#isMixed ? { ...destination, isAmbiguous: true } : destination;
   }
 
-  /** The MQTT name of a record with this key. If it is `undefined`, MQTT subscribers don't get the record. */
+  /** For a record that is appended now. Use {@link at} for a stored one. */
   nameOf(topic: NamedTopic, key: string | undefined): string | undefined {
-    if (topic.internal || topic.name.startsWith(BRIDGE_DEAD_LETTER_PREFIX)) return undefined;
-    let hasRule = false;
-    for (const [at, rule] of this.rules.entries()) {
-      if (rule.topic !== topic.name) continue;
-      hasRule = true;
-      const part = this.#namedByRule.has(topic.name) ? topic.name : key;
-      if (part === undefined) continue;
-      const name = render(this.#templates[at], part);
-      // the name must map back to this rule, or its subscribers would read another topic
-      if (topicNameProblem(name) === undefined && this.#ruleOf(name) === at) return name;
-    }
-    if (hasRule || (topic.name !== this.catchAll && leavesMqttName(topic))) return undefined;
-    const name = topic.name === this.catchAll ? key : topic.name;
-    if (name === undefined || topicNameProblem(name) !== undefined) return undefined;
-    return this.#ruleOf(name) === undefined || this.givesOwnName(name) ? name : undefined;
+    return this.current.nameOf(topic, key);
   }
 
-  /**
-   * Whether a rule gives the topic the MQTT name of the same spelling, and no other. As when a topic takes a name, the
-   * name's earlier messages in the catch-all topic stay readable.
-   */
-  givesOwnName(topic: string): boolean {
-    return this.#namedByRule.has(topic) && this.rules[this.#ruleOf(topic) ?? -1]?.topic === topic;
+  stores(topic: NamedTopic, key: string | undefined, name: string): boolean {
+    return this.current.stores(topic, key, name);
   }
 
-  /** Whether the MQTT names of the topic's records follow from their keys. Otherwise all have the topic's name. */
-  isNamedByKey(topic: string): boolean {
-    return (
-      topic === this.catchAll || (!this.#namedByRule.has(topic) && this.rules.some((rule) => rule.topic === topic))
-    );
-  }
-
-  /** Whether this topic can contain records whose MQTT names match `filter`. */
   mayHold(topic: NamedTopic, filter: string): boolean {
-    if (topic.internal || topic.name.startsWith(BRIDGE_DEAD_LETTER_PREFIX)) return false;
-    const rules = this.rules.filter((rule) => rule.topic === topic.name);
-    if (rules.length > 0) return rules.some((rule) => filtersMeet(rule.match, filter));
-    if (topic.name === this.catchAll)
-      return (
-        this.givesOwnName(filter) ||
-        !this.rules.some((rule) => hasDefaultTemplate(rule) && filterCovers(rule.match, filter))
-      );
-    return !leavesMqttName(topic) && filterMatches(filter, topic.name) && this.#ruleOf(topic.name) === undefined;
+    return this.#periods.some((period) => includesTopic(period, topic) && period.rules.mayHold(topic, filter));
   }
 
-  /** The topics named by the config that `filter` reads, whether they exist yet or not. */
+  /** Those of {@link topics} that `filter` reads, whether they exist yet or not. */
   configured(filter: string): string[] {
-    const names = new Set([...this.rules.map((rule) => rule.topic), this.catchAll]);
-    return [...names].filter((name) => this.mayHold({ name, internal: false }, filter));
+    return [...new Set(this.#periods.flatMap(({ rules }) => rules.configured(filter)))];
   }
 
-  #ruleOf(name: string): number | undefined {
-    const at = this.rules.findIndex((_, index) => this.#keyIn(index, name) !== undefined);
-    return at < 0 ? undefined : at;
+  /** Every set of rules by which the topic's records may be named. */
+  rulesOf(topic: NamedTopic): RuleSet[] {
+    return this.#periods.flatMap((period) => (includesTopic(period, topic) ? period.rules : []));
   }
 
-  /** The record's key, if the rule matches this name. */
-  #keyIn(at: number, name: string): string | undefined {
-    const rule = this.rules[at];
-    const template = this.#templates[at];
-    if (rule === undefined || template === undefined || !filterMatches(rule.match, name)) return undefined;
-    const { before, after } = template;
-    if (name.length < before.length + after.length || !name.startsWith(before) || !name.endsWith(after))
-      return undefined;
-    return name.slice(before.length, name.length - after.length);
+  /** Names the record at this offset. */
+  at(shard: Place, offset: number): Naming {
+    if (!this.hasChanged) return this.current;
+    const all = this.#periods.filter((period) => period.ends === undefined || offset < endOf(period, shard));
+    return all.length === 1 ? this.current : firstOf(all.map(({ rules }) => rules));
+  }
+
+  /** A number that is lower for a record that was stored before a change of the rules than for one after it. */
+  periodOf(shard: Place, offset: number): number {
+    const at = this.#periods.findIndex((period) => offset < endOf(period, shard));
+    return at < 0 ? this.#periods.length : at;
   }
 }
 
-interface Template {
-  readonly before: string;
-  readonly after: string;
+function includesTopic({ ends }: Period, { id = '' }: NamedTopic): boolean {
+  return ends === undefined || id in ends;
 }
 
-function parseTemplate(text: string): Template {
-  const at = text.indexOf('{key}');
-  return { before: text.slice(0, at), after: text.slice(at + 5) };
+function endOf({ ends }: Period, { topic: { id = '' }, index }: Place): number {
+  return ends?.[id]?.[index] ?? 0;
 }
 
-function render(template: Template | undefined, key: string): string {
-  return template === undefined ? key : template.before + key + template.after;
-}
-
-/** Whether the rule accepts every name that its filter matches. */
-function hasDefaultTemplate(rule: MappingRule): boolean {
-  return rule.template === undefined || rule.template === '{key}';
-}
-
-function isTopicName(name: string): boolean {
-  return /^[A-Za-z0-9._-]{1,249}$/.test(name);
-}
-
-function checkRule(rule: MappingRule, at: number, catchAll: string): void {
-  const fail = (what: string, hint: string): RobustError =>
-    new RobustError('MAPPING_INVALID', `mappings[${at}] (${rule.match} -> ${rule.topic}): ${what}`, { hint });
-  const problem = topicFilterProblem(rule.match);
-  if (problem !== undefined) throw fail(`match ${problem}`, 'Use a topic filter such as sensors/#');
-  if (!isTopicName(rule.topic))
-    throw fail('topic is not a valid topic name', 'Use letters, digits, ".", "_" and "-", at most 249');
-  if (rule.topic === catchAll) throw fail('topic is the catch-all topic', 'Leave the rule out: it changes nothing');
-  if (rule.template === undefined) return;
-  if (rule.template.split('{key}').length !== 2)
-    throw fail(`template "${rule.template}" must contain {key} exactly once`, 'For example devices/{key}/state');
-  const sample = rule.template.replace('{key}', 'k');
-  if (hasWildcard(sample) || !filtersMeet(rule.match, sample))
-    throw fail(
-      `template "${rule.template}" produces names that match does not accept`,
-      'Change template or match so that they agree',
-    );
+function firstOf(namings: readonly Naming[]): Naming {
+  return {
+    nameOf: (topic, key) =>
+      namings.reduce<string | undefined>((name, each) => name ?? each.nameOf(topic, key), undefined),
+    stores: (topic, key, name) => namings.some((each) => each.stores(topic, key, name)),
+    mayHold: (topic, filter) => namings.some((each) => each.mayHold(topic, filter)),
+  };
 }

@@ -11,7 +11,8 @@ import { mappedTopicsOf } from '../../topics/configured-topics.ts';
 import { createTopicFor, reportAutoCreated } from '../../topics/create-topic.ts';
 import { shardOf } from '../../topics/partitioner.ts';
 import { priorityShardOf } from '../../topics/priority-shard.ts';
-import { type Destination, hasMqttName, type TopicMapping } from './mapping.ts';
+import type { TopicMapping } from './mapping.ts';
+import { type Destination, hasMqttName } from './rule-set.ts';
 
 export interface Route {
   readonly destination: Destination;

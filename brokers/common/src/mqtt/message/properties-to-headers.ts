@@ -14,6 +14,8 @@ export interface Envelope {
   readonly properties: MessageProperties;
   /** The publisher's client id, if subscribers may need to recognize their own messages. */
   readonly client?: string | undefined;
+  /** The MQTT name, if the record's key does not determine it. */
+  readonly name?: string | undefined;
 }
 
 /**
@@ -21,15 +23,16 @@ export interface Envelope {
  * their own names.
  */
 export function toHeaders(envelope: Envelope): RecordHeader[] {
-  const { qos, retain, properties, client } = envelope;
+  const { qos, retain, properties, client, name } = envelope;
   const headers: RecordHeader[] = [];
   if (qos !== 1) headers.push(qos === 0 ? QOS_0 : QOS_2);
-  if (properties === NO_PROPERTIES && !retain && client === undefined) return headers;
-  const field = (name: keyof typeof FIELDS, value: string): void => {
-    headers.push({ key: FIELDS[name], value: Buffer.from(value) });
+  if (properties === NO_PROPERTIES && !retain && client === undefined && name === undefined) return headers;
+  const field = (which: keyof typeof FIELDS, value: string): void => {
+    headers.push({ key: FIELDS[which], value: Buffer.from(value) });
   };
   if (retain) field('retain', '1');
   if (client !== undefined) field('client', client);
+  if (name !== undefined) field('name', name);
   if (properties.payloadFormat !== undefined) field('payloadFormat', String(properties.payloadFormat));
   if (properties.expiry !== undefined) field('expiry', String(properties.expiry));
   if (properties.contentType !== undefined) field('contentType', properties.contentType);
@@ -49,6 +52,7 @@ export function fromHeaders(headers: readonly RecordHeader[]): Envelope | undefi
   let qos: QoS = 1; // a record without a QoS header counts as QoS 1
   let retain = false;
   let client: string | undefined;
+  let carried: string | undefined;
   const properties: { -readonly [K in keyof MessageProperties]: MessageProperties[K] } = {};
   const user: UserProperty[] = [];
   const seen = new Set<string>();
@@ -65,6 +69,7 @@ export function fromHeaders(headers: readonly RecordHeader[]): Envelope | undefi
     if (name === 'qos') qos = text === '0' ? 0 : text === '2' ? 2 : 1;
     else if (name === 'retain') retain = true;
     else if (name === 'client') client = text;
+    else if (name === 'name') carried = text;
     else if (name === 'payloadFormat') properties.payloadFormat = text === '1' ? 1 : 0;
     else if (name === 'expiry') properties.expiry = Number(text);
     else if (name === 'contentType') properties.contentType = text;
@@ -72,13 +77,14 @@ export function fromHeaders(headers: readonly RecordHeader[]): Envelope | undefi
     else properties.correlationData = header.value;
   }
   if (user.length > 0) properties.user = user;
-  return { qos, retain, client, properties };
+  return { qos, retain, client, name: carried, properties };
 }
 
 const FIELDS = {
   qos: 'robust.mqtt.qos',
   retain: 'robust.mqtt.retain',
   client: 'robust.mqtt.client',
+  name: 'robust.mqtt.name',
   payloadFormat: 'robust.mqtt.payload-format',
   expiry: 'robust.mqtt.expiry',
   contentType: 'robust.mqtt.content-type',
@@ -106,6 +112,8 @@ function fieldOf({ key, value }: RecordHeader): keyof typeof FIELDS | undefined 
       return text === '1' ? 'retain' : undefined;
     case FIELDS.client:
       return 'client';
+    case FIELDS.name:
+      return 'name';
     case FIELDS.payloadFormat:
       return text === '0' || text === '1' ? 'payloadFormat' : undefined;
     case FIELDS.expiry:

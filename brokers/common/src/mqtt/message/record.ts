@@ -7,7 +7,7 @@
  */
 import type { RecordToWrite, StoredRecord } from '@robustmq/core';
 import { utf8Text } from '../../utf8.ts';
-import type { Destination, NamedTopic, TopicMapping } from '../mapping/mapping.ts';
+import type { Destination, NamedTopic, Naming } from '../mapping/rule-set.ts';
 import type { Message, UserProperty } from './message.ts';
 import { fromHeaders, toHeaders } from './properties-to-headers.ts';
 import { StringCache } from './string-cache.ts';
@@ -39,7 +39,8 @@ export function toRecord(message: Message, destination: Destination, client?: st
     });
     properties = { ...properties, user: kept };
   }
-  const headers = toHeaders({ qos: message.qos, retain: message.retain, properties, client });
+  const name = destination.isAmbiguous && message.topic;
+  const headers = toHeaders({ qos: message.qos, retain: message.retain, properties, client, name });
   return { timestamp: message.timestamp, key, value, headers };
 }
 
@@ -56,17 +57,19 @@ export interface RecordAsMessage {
 export function fromRecord(
   topic: NamedTopic,
   record: Omit<StoredRecord, 'offset'>,
-  mapping: TopicMapping,
+  naming: Pick<Naming, 'nameOf' | 'stores'>,
 ): RecordAsMessage | undefined {
   const key = record.key === null ? undefined : textOf(record.key);
-  const name = mapping.nameOf(topic, key);
-  if (name === undefined) return undefined;
   const envelope = fromHeaders(record.headers);
   if (envelope === undefined) return undefined;
+  const carried = envelope.name;
+  // any producer can write the header, so it only chooses among the names that the record may have
+  const name = carried !== undefined && naming.stores(topic, key, carried) ? carried : naming.nameOf(topic, key);
+  if (name === undefined) return undefined;
   let { properties } = envelope;
   const pseudo: UserProperty[] = [];
   if (record.value === null) pseudo.push([TOMBSTONE, '']);
-  if (name === topic.name && key !== name && topic.name !== mapping.catchAll) {
+  if (name === topic.name && key !== name) {
     if (record.key === null) pseudo.push([KEY_NULL, '']);
     else pseudo.push(key === undefined || key.includes('\0') ? [KEY_BASE64, base64(record.key)] : [KEY, key]);
   }

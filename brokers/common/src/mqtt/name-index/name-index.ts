@@ -93,13 +93,14 @@ export class NameIndex {
 
   /** Keeps the topics of these filters indexed for at least `forMs`. */
   want(filters: Iterable<string>, forMs: number): void {
-    const { mapping, clock } = this.#options;
+    const { mapping, storage, clock } = this.#options;
     const until = Math.min(clock.wall() + forMs, Number.MAX_SAFE_INTEGER);
     for (const filter of filters)
       for (const topic of mapping.configured(filter)) {
         const indexed = this.#shapesOf(topic);
         const allows = (shape: number): boolean => indexed.length < MAX_SHAPES || indexed.includes(shape);
-        const shapes = prefixesOf(mapping, topic, [filter], allows)?.shapes ?? [];
+        const named = storage.topic(topic) ?? { name: topic, internal: false };
+        const shapes = prefixesOf(mapping, named, [filter], allows)?.shapes ?? [];
         if (hasShapes(this.#shapesOf(topic, until), shapes)) continue;
         for (const shape of shapes) this.#addWant([topic, shape, until + WANT_MARGIN_MS]);
         this.#followWanted();
@@ -112,7 +113,7 @@ export class NameIndex {
     const { mapping, clock } = this.#options;
     const indexed = this.#shapesOf(shard.topic.name);
     if (filters.size > MAX_FILTERS || indexed.length === 0) return undefined;
-    const prefixes = prefixesOf(mapping, shard.topic.name, filters, (shape) => indexed.includes(shape));
+    const prefixes = prefixesOf(mapping, shard.topic, filters, (shape) => indexed.includes(shape));
     if (prefixes === undefined) return undefined;
     const query = { ...prefixes, from, end };
     const lookups = this.#lookups.get(shard) ?? { limit: new Semaphore(MAX_LOOKUPS_PER_SHARD), pausedUntil: 0 };

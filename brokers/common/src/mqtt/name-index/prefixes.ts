@@ -5,6 +5,7 @@
 import type { Query } from '../../log-index/candidates.ts';
 import type { Shapes } from '../../log-index/shapes.ts';
 import type { TopicMapping } from '../mapping/mapping.ts';
+import type { NamedTopic, RuleSet } from '../mapping/rule-set.ts';
 
 /** Deeper prefixes are cut to this many levels. */
 const MAX_DEPTH = 8;
@@ -16,17 +17,17 @@ const SLASH = 0x2f;
  */
 export function prefixesOf(
   mapping: TopicMapping,
-  topic: string,
+  topic: NamedTopic,
   filters: Iterable<string>,
   allows: (shape: number) => boolean = () => true,
 ): Pick<Query, 'shapes' | 'hashes'> | undefined {
-  if (!mapping.isNamedByKey(topic)) return undefined;
-  const templates = mapping.rules.flatMap((rule) => (rule.topic === topic ? (rule.template ?? '{key}') : []));
-  if (topic === mapping.catchAll) templates.push('{key}');
+  const all = mapping.rulesOf(topic);
   const hashes: number[] = [];
   const shapes = new Set<number>();
   for (const filter of filters) {
-    if (!mapping.mayHold({ name: topic, internal: false }, filter)) continue;
+    const reading = all.filter((rules) => rules.mayHold(topic, filter));
+    if (reading.some((rules) => !rules.isNamedByKey(topic.name))) return undefined;
+    const templates = [...new Set(reading.flatMap((rules) => templatesOf(rules, topic.name)))];
     for (const levels of templates.flatMap((template) => keyPrefixes(filter, template))) {
       const literal = levels
         .slice(0, MAX_DEPTH)
@@ -53,6 +54,12 @@ export function hashPrefixes(key: Uint8Array, shapes: Shapes, hashes: number[]):
     }
     if (left <= 1) hashes.push(hash);
   }
+}
+
+function templatesOf({ rules, catchAll }: RuleSet, topic: string): string[] {
+  return topic === catchAll
+    ? ['{key}']
+    : rules.flatMap((rule) => (rule.topic === topic ? (rule.template ?? '{key}') : []));
 }
 
 /** The levels that a key may begin with, if its name matches the filter. `+` stands for any level. */

@@ -1,4 +1,4 @@
-import { isStorageError, type Logger, type Pace, type ShardRead, type Topic } from '@robustmq/core';
+import { isStorageError, type Logger, type Pace, type Shard, type ShardRead } from '@robustmq/core';
 import { batchesIn, openBatch, recordOf } from '../../log/records-in.ts';
 import type { TopicMapping } from '../mapping/mapping.ts';
 import { NO_PROPERTIES } from '../message/message.ts';
@@ -19,10 +19,11 @@ export interface FoundMessage extends RecordAsMessage {
 export async function retainedIn(
   read: Pick<ShardRead, 'chunks' | 'aborted'>,
   from: number,
-  topic: Topic,
+  shard: Pick<Shard, 'topic' | 'index'>,
   options: { readonly mapping: TopicMapping; readonly logger: Logger; readonly pace: Pace },
 ): Promise<FoundMessage[]> {
   const { mapping, logger, pace } = options;
+  const { topic } = shard;
   const found: FoundMessage[] = [];
   for (const { chunk, at, header } of batchesIn(read, from)) {
     try {
@@ -32,7 +33,7 @@ export async function retainedIn(
       while (cursor.next()) {
         await pace.step(cursor.steps);
         if (cursor.offset < from) continue;
-        const known = fromRecord(topic, recordOf(cursor), mapping);
+        const known = fromRecord(topic, recordOf(cursor), mapping.at(shard, cursor.offset));
         if (known?.message.retain === true) found.push({ offset: cursor.offset, ...known });
       }
     } catch (err) {

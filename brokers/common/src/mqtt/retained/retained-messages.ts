@@ -169,7 +169,7 @@ export class RetainedMessages {
         const original = () =>
           toRecord(
             message,
-            mapping.destination(message.topic, (name) => name === topic.name),
+            mapping.current.destination(message.topic, (name) => name === topic.name),
           );
         if (keeps !== undefined && !keeps(original())) continue;
         if ((secondsLeft(message, now) ?? 1) > 0) messages.push(message);

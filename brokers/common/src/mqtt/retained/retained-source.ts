@@ -101,7 +101,7 @@ export class RetainedSource {
     if (committed < position) return { messages: [], next: committed };
     if (lastStable <= position) return undefined;
     const read = await shard.read(position, { maxBytes: READ_BYTES, isolation: 'stable', signal: this.#signal });
-    const messages = await retainedIn(read, position, shard.topic, { ...this.#options, pace: this.#pace });
+    const messages = await retainedIn(read, position, shard, { ...this.#options, pace: this.#pace });
     return { messages, next: read.next, hasMore: read.next < lastStable };
   }
 }

@@ -129,7 +129,7 @@ class RangeIndex {
       const topic = storage.topicById(topicId);
       if (topic !== undefined) this.#byName.set(topic.name, { topic, entries });
     }
-    this.#mapped = [...new Set([mapping.catchAll, ...mapping.rules.map(({ topic }) => topic)])];
+    this.#mapped = [...mapping.topics];
   }
 
   at([topicId, shard]: StoredShardOffset): number[] {

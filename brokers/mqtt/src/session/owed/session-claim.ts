@@ -48,7 +48,7 @@ export class SessionClaim {
     const inFlight = this.#inFlight.get(offset);
     const found = inFlight === undefined ? [] : [inFlight];
     const { topic } = this.#shard;
-    const known = fromRecord(topic, record, this.#mapping);
+    const known = fromRecord(topic, record, this.#mapping.at(this.#shard, offset));
     if (known === undefined || known.message.qos === 0 || mayRead?.(known.message.topic) === false) return found;
     if ((secondsLeft(withExpiry(known.message, record, topic.settings), this.#now()) ?? 1) <= 0) return found;
     this.#subscriptions.match(known.message.topic, (backlog, consumed) => {

@@ -67,7 +67,7 @@ export class SessionReaders implements ReaderKind {
 
   mayRead(topic: Topic): boolean {
     const { mapping } = this.#parts;
-    const isMapped = topic.name === mapping.catchAll || mapping.rules.some((rule) => rule.topic === topic.name);
+    const isMapped = mapping.topics.has(topic.name);
     return this.#ctx.storage.topic(TOPIC) !== undefined && (isMapped || mapping.mayHold(topic, '#'));
   }
 

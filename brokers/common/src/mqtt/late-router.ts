@@ -1,0 +1,32 @@
+import type { Topic } from '@robustmq/core';
+import type { LateRouter, UndatedRecord } from '../topics/late-appends.ts';
+import type { TopicMapping } from './mapping/mapping.ts';
+import type { TopicRouter } from './mapping/router.ts';
+import type { Naming } from './mapping/rule-set.ts';
+import { fromRecord, type RecordAsMessage, toRecord } from './message/record.ts';
+
+export function lateRouter(mapping: TopicMapping, router: TopicRouter): LateRouter {
+  return {
+    knows: ({ name }) => mapping.topics.has(name),
+    nameOf: (topic, record, place) =>
+      read(topic, record, place === undefined ? mapping : mapping.at(place.shard, place.offset))?.message.topic,
+    async reroute({ topic, record, name }) {
+      const known = read(topic, record, { nameOf: () => name, stores: () => false });
+      if (known === undefined) return undefined;
+      const { topic: target, destination } = await router.route(name);
+      return {
+        topic: target,
+        record: toRecord(known.message, destination, known.client),
+        isMapped: destination.isMapped,
+      };
+    },
+  };
+}
+
+function read(
+  topic: Topic,
+  record: UndatedRecord,
+  naming: Pick<Naming, 'nameOf' | 'stores'>,
+): RecordAsMessage | undefined {
+  return fromRecord(topic, { headers: [], ...record, timestamp: 0 }, naming);
+}

@@ -1,0 +1,83 @@
+/** Delayed messages and dead letters are appended long after they were routed, when MQTT's mappings may have changed. */
+import { type RecordToWrite, RobustError, type Shard, type StorageAdapter, type Topic } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal';
+import { runsMqtt } from './configured-topics.ts';
+
+export type UndatedRecord = Omit<RecordToWrite, 'timestamp'>;
+
+export interface NamedRecord {
+  readonly topic: Topic;
+  readonly record: UndatedRecord;
+  readonly name: string;
+}
+
+export interface Rerouted {
+  readonly topic: Topic;
+  readonly record: UndatedRecord;
+  readonly isMapped: true | undefined;
+}
+
+/** The mappings of one MQTT broker. */
+export interface LateRouter {
+  /** Whether the topic is or was the catch-all topic or the target of a mapping. */
+  knows(topic: Topic): boolean;
+  /** The record's MQTT name if it is appended now, or if it is stored at `place`. */
+  nameOf(
+    topic: Topic,
+    record: UndatedRecord,
+    place?: { readonly shard: Shard; readonly offset: number },
+  ): string | undefined;
+  /** @throws if the name's topic cannot be created */
+  reroute(message: NamedRecord): Promise<Rerouted | undefined>;
+}
+
+/** Those of the node's MQTT brokers. A service of the storage. */
+class LateRouters extends Set<LateRouter> {
+  readonly opened: PromiseWithResolvers<void> = Promise.withResolvers();
+}
+
+export function addLateRouter(storage: StorageAdapter, router: LateRouter): void {
+  routersOf(storage).add(router).opened.resolve();
+}
+
+/** Routes a message again if its record would no longer have its name. Undefined if it would. */
+export async function rerouted(storage: StorageAdapter, message: NamedRecord): Promise<Rerouted | undefined> {
+  const { topic, record, name } = message;
+  const routers = await openRouters(storage);
+  if (routers.some((router) => router.nameOf(topic, record) === name)) return undefined;
+  return (routers.find((router) => router.knows(topic)) ?? routers[0])?.reroute(message);
+}
+
+/** @throws RETRY_LOSES_NAME if a copy of the record at this offset would get another MQTT name, or none */
+export async function requireSameName(
+  storage: StorageAdapter,
+  shard: Shard,
+  offset: number,
+  record: UndatedRecord,
+): Promise<void> {
+  const { topic } = shard;
+  const routers = await openRouters(storage);
+  const keepsName = (router: LateRouter): boolean => {
+    const name = router.nameOf(topic, record);
+    return name !== undefined && name === router.nameOf(topic, record, { shard, offset });
+  };
+  if (routers.length > 0 && !routers.some(keepsName))
+    throw new RobustError(
+      'RETRY_LOSES_NAME',
+      `the MQTT mappings no longer store this message's name in ${topic.name}`,
+      {
+        hint: 'Publish the message again and drop the letter, or retry it with the earlier mappings',
+      },
+    );
+}
+
+function routersOf(storage: StorageAdapter): LateRouters {
+  return servicesOf(storage).get(LateRouters) ?? servicesOf(storage).set(LateRouters, new LateRouters());
+}
+
+/** Waits while the node's MQTT broker is opening. */
+async function openRouters(storage: StorageAdapter): Promise<LateRouter[]> {
+  const routers = routersOf(storage);
+  if (runsMqtt(storage)) await routers.opened.promise;
+  return [...routers];
+}

@@ -1,0 +1,180 @@
+/** A stored message keeps its MQTT name when the mappings change. */
+import { encodeBatch } from '@robustmq/core';
+import { NO_MQTT_NAME } from '@robustmq/core/internal';
+import { expect, onTestFinished, test } from 'vitest';
+import { Cluster } from './cluster.ts';
+import { Peer } from './peer.ts';
+
+const SESSION = { clean: false, properties: { sessionExpiryInterval: 86_400 } };
+const TIMEOUT = { timeout: 120_000 };
+const mapped = (topic, more = {}) => ({ mappings: [{ match: 'sensors/#', topic, ...more }] });
+const shardOf = ({ storage }, name) => storage.shard(storage.topic(name), 0);
+const produce = (node, name, key, value, headers = []) =>
+  shardOf(node, name).append([
+    encodeBatch([{ timestamp: Date.now(), key: Buffer.from(key), value: Buffer.from(value), headers }]),
+  ]);
+
+function newCluster() {
+  const cluster = new Cluster();
+  onTestFinished(() => cluster.close());
+  return cluster;
+}
+
+async function restart(cluster, node, settings, options = {}) {
+  await node.broker.drain();
+  await node.stop();
+  return cluster.start(node.id, { settings, ...options });
+}
+
+async function sleepOn({ port }, filter) {
+  const device = await Peer.connect(port, 'device', SESSION);
+  await device.subscribe(filter);
+  await device.leave();
+}
+
+async function publish({ port }, name, payloads) {
+  const sender = await Peer.connect(port, '');
+  for (const payload of payloads) await sender.publish(name, payload);
+  await sender.leave();
+}
+
+async function namesAndPayloads(peer, count) {
+  const found = [];
+  for (let packet = await peer.next(); packet.cmd === 'publish';) {
+    peer.send({ cmd: 'puback', messageId: packet.messageId });
+    found.push(`${packet.topic} ${packet.payload}`);
+    packet = await peer.next(found.length < count ? 5000 : 200);
+  }
+  return found;
+}
+
+const numbers = (from, to) => Array.from({ length: to - from }, (_, at) => String(from + at));
+
+const CHANGES = [
+  ['a mapping is added', {}, mapped('sensors')],
+  ['a mapping is removed', mapped('sensors'), {}],
+  ['a mapping gets another topic', mapped('sensors'), mapped('readings', { shards: 4 })],
+  ['a mapping gets a template', mapped('sensors'), mapped('sensors', { template: 'sensors/{key}' })],
+  ['a mapping loses its template', mapped('sensors', { template: 'sensors/{key}' }), mapped('sensors')],
+  ['the catch-all topic changes', {}, { catchAll: 'everything' }],
+];
+
+test.for(CHANGES)('when %s, a sleeping session gets every message once and in order', TIMEOUT, async ([, a, b]) => {
+  const cluster = newCluster();
+  let node = await cluster.start(1, { settings: a });
+  await sleepOn(node, 'sensors/+');
+  await publish(node, 'sensors/kitchen', numbers(0, 300));
+  node = await restart(cluster, node, b);
+  await publish(node, 'sensors/kitchen', numbers(300, 310));
+  node = await restart(cluster, node, a);
+  await publish(node, 'sensors/kitchen', numbers(310, 320));
+  node = await restart(cluster, node, b);
+  const slowly = { ...SESSION, properties: { ...SESSION.properties, receiveMaximum: 2 } };
+  const device = await Peer.connect(node.port, 'device', slowly);
+  expect(await namesAndPayloads(device, 320)).toEqual(numbers(0, 320).map((each) => `sensors/kitchen ${each}`));
+  await device.leave();
+  node = await restart(cluster, node, a);
+  expect(await (await Peer.connect(node.port, 'device', SESSION)).payloads(300)).toEqual([]);
+});
+
+test('a shared subscription gets the messages from before a change', TIMEOUT, async () => {
+  const cluster = newCluster();
+  let node = await cluster.start(1);
+  await sleepOn(node, '$share/workers/sensors/#');
+  await publish(node, 'sensors/kitchen', ['before']);
+  node = await restart(cluster, node, mapped('sensors'));
+  await publish(node, 'sensors/kitchen', ['after']);
+  expect(await (await Peer.connect(node.port, 'device', SESSION)).atLeast(2)).toEqual(['before', 'after']);
+});
+
+test.for(CHANGES)('while %s node by node, subscribers get the messages of both', TIMEOUT, async ([, a, b]) => {
+  const cluster = newCluster();
+  const nodes = [];
+  for (const id of [1, 2]) nodes.push(await cluster.start(id, { settings: a }));
+  await publish(nodes[0], 'sensors/kitchen', ['too early']);
+  const onOld = await Peer.connect(nodes[0].port, 'on-old');
+  await onOld.subscribe('sensors/+');
+  nodes[1] = await restart(cluster, nodes[1], b);
+  const onNew = await Peer.connect(nodes[1].port, 'on-new');
+  await onNew.subscribe('sensors/+');
+  await publish(nodes[0], 'sensors/kitchen', ['old']);
+  await publish(nodes[1], 'sensors/kitchen', ['new']);
+  for (const peer of [onOld, onNew])
+    expect((await namesAndPayloads(peer, 2)).sort()).toEqual(['sensors/kitchen new', 'sensors/kitchen old']);
+});
+
+test("a topic's records after its mapping is removed do not reach MQTT, whatever their headers", TIMEOUT, async () => {
+  const cluster = newCluster();
+  let node = await cluster.start(1, { settings: mapped('sensors') });
+  await node.storage.createTopic('sensors', { overrides: { annotations: NO_MQTT_NAME } });
+  await sleepOn(node, '#');
+  await publish(node, 'sensors/kitchen', ['before']);
+  node = await restart(cluster, node, {});
+  await produce(node, 'sensors', 'sensors/kitchen', 'after');
+  const named = [{ key: 'robust.mqtt.name', value: Buffer.from('sensors/kitchen') }];
+  await produce(node, 'sensors', 'sensors/kitchen', 'named', named);
+  expect(await (await Peer.connect(node.port, 'device', SESSION)).atLeast(1)).toEqual(['before']);
+  expect(node.metric('robust_records_without_mqtt_name_total')).toBe(0);
+});
+
+test('a header cannot give a record a name that belongs to another topic or key', TIMEOUT, async () => {
+  const node = await newCluster().start(1, { settings: mapped('sensors') });
+  await publish(node, 'sensors/kitchen', ['creates the topic']);
+  const reader = await Peer.connect(node.port, 'reader');
+  await reader.subscribe('#');
+  for (const name of ['commands/open', 'sensors/cellar'])
+    await produce(node, 'sensors', 'sensors/kitchen', name, [{ key: 'robust.mqtt.name', value: Buffer.from(name) }]);
+  expect(await namesAndPayloads(reader, 2)).toEqual([
+    'sensors/kitchen commands/open',
+    'sensors/kitchen sensors/cellar',
+  ]);
+});
+
+test('two templates for one topic keep their names apart', TIMEOUT, async () => {
+  const mappings = ['on', 'off'].map((name) => ({ match: `${name}/+`, topic: 'lamps', template: `${name}/{key}` }));
+  const node = await newCluster().start(1, { settings: { mappings } });
+  const reader = await Peer.connect(node.port, 'reader');
+  await reader.subscribe('#');
+  for (const name of ['on/hall', 'off/hall']) await publish(node, name, ['now']);
+  expect(await namesAndPayloads(reader, 2)).toEqual(['on/hall now', 'off/hall now']);
+});
+
+test("a right to the new topic does not cover a name's messages in the earlier one", TIMEOUT, async () => {
+  const cluster = newCluster();
+  let node = await cluster.start(1);
+  await sleepOn(node, 'sensors/#');
+  await publish(node, 'sensors/kitchen', ['before']);
+  const authorize = (_, __, resource) => resource.topics?.().every((topic) => topic === 'sensors') ?? true;
+  node = await restart(cluster, node, mapped('sensors'), { authorize });
+  await publish(node, 'sensors/kitchen', ['after']);
+  expect(await (await Peer.connect(node.port, 'device', SESSION)).atLeast(1)).toEqual(['after']);
+});
+
+test("a mapping that takes a topic's name does not open that topic to MQTT-only rules", TIMEOUT, async () => {
+  const cluster = newCluster();
+  let node = await cluster.start(1);
+  await node.storage.createTopic('orders');
+  await sleepOn(node, 'orders');
+  await produce(node, 'orders', 'key', 'before');
+  let hasAllRights = true;
+  const authorize = (_, __, resource) => hasAllRights || (resource.isMqttOnly?.() ?? true);
+  node = await restart(cluster, node, { mappings: [{ match: '#', topic: 'all' }] }, { authorize });
+  await publish(node, 'orders', ['after']);
+  expect(await (await Peer.connect(node.port, 'device', SESSION)).atLeast(2)).toEqual(['before', 'after']);
+  hasAllRights = false;
+  const other = await Peer.connect(node.port, 'other');
+  await other.subscribe('#', { qos: 1 }, { userProperties: { from: 'beginning' } });
+  expect(await other.atLeast(1)).toEqual(['after']);
+});
+
+test('a mapping is forgotten once its records are gone', TIMEOUT, async () => {
+  const cluster = newCluster();
+  const stored = async () => (await cluster.rows()).filter(({ key }) => key.includes('/mappings/')).length;
+  let node = await cluster.start(1, { settings: mapped('sensors') });
+  await publish(node, 'sensors/kitchen', ['before']);
+  node = await restart(cluster, node, {});
+  expect(await stored()).toBe(2);
+  await node.storage.deleteTopic('sensors');
+  await restart(cluster, node, {});
+  await expect.poll(stored).toBe(1);
+});

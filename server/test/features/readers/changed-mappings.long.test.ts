@@ -1,0 +1,78 @@
+/** What waits for MQTT readers while the operator changes the mappings of a real node. */
+import { expect, onTestFinished, test } from 'vitest';
+import { Peer } from '../../../../brokers/mqtt/test/peer.ts';
+import { BridgeSite, bridgesSetting, Link, numbered, Watcher } from '../../../../test/support/bridge-site.ts';
+import { queueClient } from '../../support/queue-client.ts';
+
+const SESSION = { clean: false, properties: { sessionExpiryInterval: 86_400 } };
+const MAPPED = 'brokers.mqtt.mappings=[{match: "sensors/#", topic: sensors, template: "sensors/{key}"}]';
+const TIMEOUT = { timeout: 120_000 };
+
+async function start(sets = []) {
+  const site = new BridgeSite();
+  onTestFinished(() => site.close());
+  await site.start(sets);
+  return Object.assign(site, {
+    ...queueClient(() => `http://127.0.0.1:${site.server.ports.admin}`),
+    async crashInto(next) {
+      await site.server.kill();
+      await site.start(next);
+    },
+    async send(name, payloads) {
+      const sender = await Peer.connect(site.port, '');
+      for (const payload of payloads) await sender.publish(name, payload);
+      await sender.leave();
+    },
+  });
+}
+
+test("a bridge sends its backlog in order, and no topic's records that it did not reach before", TIMEOUT, async () => {
+  const hub = await start();
+  const link = await Link.open(hub.port);
+  onTestFinished(() => link.close());
+  const bridge = bridgesSetting([{ name: 'hub', address: link.address, topics: [{ pattern: '#' }] }]);
+  const edge = await start([bridge]);
+  await edge.until('hub', { state: 'connected' });
+  link.cut();
+  await edge.cli('topic create orders');
+  await edge.publish('orders', 'private');
+  await edge.send('sensors/kitchen', numbered(500));
+  await edge.crashInto([bridge, 'brokers.mqtt.mappings=[{match: "#", topic: all}]']);
+  await edge.send('sensors/kitchen', numbered(5, 500));
+  const there = await Watcher.open(hub.port, '#');
+  onTestFinished(() => there.close());
+  link.restore();
+  await expect.poll(() => there.got).toEqual(numbered(505).map((each) => `sensors/kitchen ${each}`));
+});
+
+test.for([
+  ['added', [], [MAPPED]],
+  ['removed', [MAPPED], []],
+])('a delayed message keeps its name when its mapping is %s', TIMEOUT, async ([, before, after]) => {
+  const site = await start(before);
+  const device = await Peer.connect(site.port, 'device', SESSION);
+  await device.subscribe('sensors/kitchen');
+  await device.leave();
+  await site.send('$delayed/1/sensors/kitchen', ['overdue']);
+  await site.send('$delayed/10/sensors/kitchen', ['later']);
+  await site.crashInto(after);
+  const returned = await Peer.connect(site.port, 'device', SESSION);
+  expect(await returned.atLeast(2)).toEqual(['overdue', 'later']);
+});
+
+test('a dead letter that a retry would hide is kept', TIMEOUT, async () => {
+  const site = await start();
+  await site.cli('topic create mqtt --dead-letter-topic failed');
+  const worker = await Peer.connect(site.port, 'worker', SESSION);
+  await worker.subscribe('$share/workers/sensors/#');
+  await site.send('sensors/kitchen', ['bad']);
+  worker.send({ cmd: 'puback', messageId: (await worker.next()).messageId, reasonCode: 0x80 });
+  await expect.poll(() => site.dead('failed')).toHaveLength(1);
+  await worker.leave();
+  await site.crashInto([MAPPED]);
+  expect((await site.cli('dead retry failed --all --yes')).error).toContain('RETRY_LOSES_NAME');
+  expect(await site.dead('failed')).toHaveLength(1);
+  await site.crashInto([]);
+  expect((await site.cli('dead retry failed --all --yes')).out).toBe('Retried 1.\n');
+  expect(await (await Peer.connect(site.port, 'worker', SESSION)).atLeast(1)).toEqual(['bad']);
+});
