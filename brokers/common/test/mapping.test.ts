@@ -128,7 +128,7 @@ describe('headers and user properties', () => {
     await fc.assert(
       fc.property(fc.array(fc.record({ key, value }), { maxLength: 5 }), (headers) => {
         const read = fromHeaders(headers);
-        if (read === undefined || headers.some((header) => header.key.startsWith('robust.mqtt.'))) return;
+        if (headers.some((header) => header.key.startsWith('robust.mqtt.'))) return;
         if (headers.some((header) => header.key.startsWith('robust.user.'))) return;
         const written = toHeaders(read);
         const plain = (list: readonly { key: string; value: Uint8Array | null }[]): unknown =>

@@ -1,4 +1,4 @@
-/** Delayed messages and dead letters are appended long after they were routed, when MQTT's mappings may have changed. */
+/** Delayed messages and dead letters are appended long after they were routed, maybe under other MQTT mappings. */
 import { type RecordToWrite, RobustError, type Shard, type StorageAdapter, type Topic } from '@robustmq/core';
 import { servicesOf } from '@robustmq/core/internal';
 import { runsMqtt } from './configured-topics.ts';

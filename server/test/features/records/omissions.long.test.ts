@@ -1,4 +1,3 @@
-import { once } from 'node:events';
 import { encodeBatch } from '@robustmq/core';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
@@ -16,15 +15,18 @@ test('what consumers of other protocols do not get is counted, and shown by stat
     await command(['topic', 'create', 'events'], { node });
     const subscriber = await mqtt.connectAsync(`mqtt://127.0.0.1:${portOf(node, 'mqtt')}`);
     await subscriber.subscribeAsync('events');
-    const first = once(subscriber, 'message');
+    const got = [];
+    subscriber.on('message', (_, payload) => got.push(String(payload)));
     expect(node.status().warnings).toEqual([]);
 
     const notGzip = batchOf('lost');
     notGzip[22] |= 1;
     writeCrc(notGzip);
-    for (const batch of [notGzip, batchOf('lost', [{ key: 'h', value: Buffer.alloc(70_000, 'x') }]), batchOf('good')])
+    for (const batch of [notGzip, batchOf('large', [{ key: 'h', value: Buffer.alloc(70_000, 'x') }]), batchOf('good')])
       expect((await wire.produce('events', 0, batch)).error).toBe(0);
-    expect(String((await first)[1])).toBe('good');
+    await expect.poll(() => got).toEqual(['large', 'good']);
+    await subscriber.publishAsync('creates/the/catch-all', 'x', { qos: 1 });
+    expect((await wire.produce('mqtt', 0, batchOf('without a key'))).error).toBe(0);
 
     const connection = await amqp.connect(`amqp://127.0.0.1:${portOf(node, 'amqp')}`);
     const channel = await connection.createChannel();
@@ -32,10 +34,11 @@ test('what consumers of other protocols do not get is counted, and shown by stat
     await wire.produce('jobs', 0, batchOf('job', [{ key: 'k'.repeat(256), value: null }]));
     const { properties } = await new Promise((resolve) => channel.consume('jobs', resolve));
     expect(properties.headers).toBeUndefined();
+    await expect.poll(() => node.status().warnings).toHaveLength(3);
     await Promise.all([connection.close(), subscriber.endAsync(), wire.close()]);
 
     const { out } = await command(['status'], { node });
-    expect(out).toMatch(/batches were skipped.*topic events.*without the headers.*over MQTT.*topic events/s);
+    expect(out).toMatch(/batches were skipped.*topic events.*without the headers.*over MQTT.*topic mqtt/s);
     const metrics = await (await fetch(`${urlOf(node)}/metrics`)).text();
     expect(metrics.match(/^robust_read_omissions_total.* [1-9]$/gm)).toHaveLength(3);
   }));

@@ -49,15 +49,16 @@ export class FeedReader {
     const found: FeedRecord[] = [];
     const now = deletionTime(this.#options.clock);
     const { topic } = shard;
+    const omitted = omissionsIn(this.#options.storage, shard);
     for (const record of stored) {
       const naming = this.#options.mapping.at(shard, record.offset);
-      const known = fromRecord(topic, record, naming);
+      const known = fromRecord(topic, record, naming, omitted);
       const message = known && withExpiry(known.message, record, topic.settings);
       if (message === undefined) {
         // the topic is read only for the messages from before its mapping was removed
         if (!naming.mayHold(topic, '#') && !this.#options.mapping.current.topics.has(topic.name)) continue;
         this.#counters.unnamed.value++;
-        omissionsIn(this.#options.storage, shard)('mqtt');
+        omitted('mqtt');
       } else if ((secondsLeft(message, now) ?? 1) <= 0) this.#counters.expired.value++;
       else found.push({ offset: record.offset, message, client: known?.client, stored: record });
     }

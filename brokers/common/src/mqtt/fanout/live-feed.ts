@@ -64,7 +64,7 @@ export class LiveFeed {
     );
     const unnamed = metrics.counter(
       'robust_records_without_mqtt_name_total',
-      'Records not delivered to MQTT because the key is not a valid topic name or a header is not a valid property',
+      'Records not delivered to MQTT because the key is not a valid topic name',
       labels,
     );
     this.expired = metrics.counter(

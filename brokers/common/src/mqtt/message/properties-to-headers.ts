@@ -1,4 +1,5 @@
 import type { RecordHeader } from '@robustmq/core';
+import type { OnOmitted } from '../../log/omissions.ts';
 import { utf8Text } from '../../utf8.ts';
 import { type MessageProperties, NO_PROPERTIES, type QoS, type UserProperty } from './message.ts';
 
@@ -43,8 +44,8 @@ export function toHeaders(envelope: Envelope): RecordHeader[] {
   return headers;
 }
 
-/** The inverse of `toHeaders`. Returns `undefined` if a header is too long for an MQTT property. */
-export function fromHeaders(headers: readonly RecordHeader[]): Envelope | undefined {
+/** The inverse of `toHeaders`. Leaves out a header that is too long for an MQTT property. */
+export function fromHeaders(headers: readonly RecordHeader[], omitted?: OnOmitted): Envelope {
   const [first] = headers;
   if (first === undefined) return PLAIN_QOS_1_ENVELOPE;
   if (headers.length === 1 && first.key === FIELDS.qos && first.value?.length === 1 && first.value[0] === 0x30)
@@ -60,8 +61,8 @@ export function fromHeaders(headers: readonly RecordHeader[]): Envelope | undefi
     const name = header.key.startsWith(RESERVED_PREFIX) && !seen.has(header.key) ? fieldOf(header) : undefined;
     if (name === undefined || header.value === null) {
       const property = toProperty(header);
-      if (!fitsMqttString(property[0]) || !fitsMqttString(property[1])) return undefined;
-      user.push(property);
+      if (fitsMqtt(property)) user.push(property);
+      else omitted?.('headers');
       continue;
     }
     seen.add(header.key);
@@ -170,6 +171,6 @@ function decodeEscapedHeader(name: string, value: string): RecordHeader | undefi
   return undefined;
 }
 
-function fitsMqttString(text: string): boolean {
-  return text.length * 3 <= MAX_TEXT_BYTES || Buffer.byteLength(text) <= MAX_TEXT_BYTES;
+export function fitsMqtt(property: UserProperty): boolean {
+  return property.every((text) => text.length * 3 <= MAX_TEXT_BYTES || Buffer.byteLength(text) <= MAX_TEXT_BYTES);
 }

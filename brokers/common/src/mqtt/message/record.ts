@@ -6,10 +6,11 @@
  * differs from an empty payload. `robust.key`: the record's key, where it does not follow from the topic name.
  */
 import type { RecordToWrite, StoredRecord } from '@robustmq/core';
+import type { OnOmitted } from '../../log/omissions.ts';
 import { utf8Text } from '../../utf8.ts';
 import type { Destination, NamedTopic, Naming } from '../mapping/rule-set.ts';
 import type { Message, UserProperty } from './message.ts';
-import { fromHeaders, toHeaders } from './properties-to-headers.ts';
+import { fitsMqtt, fromHeaders, toHeaders } from './properties-to-headers.ts';
 import { StringCache } from './string-cache.ts';
 
 export const TOMBSTONE = 'robust.tombstone';
@@ -50,18 +51,15 @@ export interface RecordAsMessage {
   readonly client: string | undefined;
 }
 
-/**
- * Returns `undefined` if the record cannot be represented in MQTT: its key gives no name that maps back to this topic,
- * or a header is too long.
- */
+/** Returns `undefined` if the record's key gives no name that maps back to this topic. */
 export function fromRecord(
   topic: NamedTopic,
   record: Omit<StoredRecord, 'offset'>,
   naming: Pick<Naming, 'nameOf' | 'stores'>,
+  omitted?: OnOmitted,
 ): RecordAsMessage | undefined {
   const key = record.key === null ? undefined : textOf(record.key);
-  const envelope = fromHeaders(record.headers);
-  if (envelope === undefined) return undefined;
+  const envelope = fromHeaders(record.headers, omitted);
   const carried = envelope.name;
   // any producer can write the header, so it only chooses among the names that the record may have
   const name = carried !== undefined && naming.stores(topic, key, carried) ? carried : naming.nameOf(topic, key);
@@ -70,10 +68,10 @@ export function fromRecord(
   const pseudo: UserProperty[] = [];
   if (record.value === null) pseudo.push([TOMBSTONE, '']);
   if (name === topic.name && key !== name) {
-    if (record.key === null) pseudo.push([KEY_NULL, '']);
-    else pseudo.push(key === undefined || key.includes('\0') ? [KEY_BASE64, base64(record.key)] : [KEY, key]);
+    const property = keyProperty(record.key, key);
+    if (fitsMqtt(property)) pseudo.push(property);
+    else omitted?.('headers');
   }
-  if (pseudo.some(([, text]) => Buffer.byteLength(text) > 65_535)) return undefined;
   if (pseudo.length > 0) properties = { ...properties, user: [...pseudo, ...(properties.user ?? [])] };
   return {
     client: envelope.client,
@@ -103,6 +101,11 @@ function textOf(key: Uint8Array): string | undefined {
   if (known !== undefined) return known;
   const text = utf8Text(key);
   return text === undefined ? undefined : keys.add(text, key);
+}
+
+function keyProperty(key: Uint8Array | null, text: string | undefined): UserProperty {
+  if (key === null) return [KEY_NULL, ''];
+  return text === undefined || text.includes('\0') ? [KEY_BASE64, base64(key)] : [KEY, text];
 }
 
 function isPseudo([name]: UserProperty): boolean {

@@ -77,9 +77,8 @@ export function retainedMessage(
 ): { readonly message: RetainedMessage; readonly topicId: string } | undefined {
   if (key === null || value === null || value.length === 0) return undefined;
   const [, topic, topicId, shard] = utf8Text(key)?.split('\0') ?? [];
-  const envelope = fromHeaders(headers);
-  if (topic === undefined || topicId === undefined || envelope === undefined) return undefined;
-  const { qos, client, properties } = envelope;
+  if (topic === undefined || topicId === undefined) return undefined;
+  const { qos, client, properties } = fromHeaders(headers);
   const copy = [homeOf({ topicId, shard: Number(shard) }), offset] as const;
   return { message: { topic, payload: value, qos, retain: true, timestamp, properties, client, copy }, topicId };
 }
