@@ -20,6 +20,8 @@ const WEEKS = Number(process.env.ROBUST_TEST_WEEKS ?? 8);
 const STEP_DAYS = 3.5;
 const MAX_SLEEP_STEPS = 8;
 const MIN_SLEEP_STEPS = 3;
+/** Added in mid-year, when every MQTT reader is owed messages that were stored without them. */
+const MAPPINGS = 'brokers.mqtt.mappings=[{match: "to/#", topic: devices, shards: 4}, {match: "up/#", topic: uplink}]';
 const BULK = 'x'.repeat(10_000);
 
 test(`readers that sleep for weeks get all that they are owed (seed ${seed})`, {
@@ -38,8 +40,7 @@ test(`readers that sleep for weeks get all that they are owed (seed ${seed})`, {
     'storage.maintenanceIntervalMs=100ms',
     bridgesSetting([bridge]),
   ];
-  const config = await configIn(folder, sets);
-  const start = () => startNode(config, { logger: silentLogger, clock });
+  const start = async () => startNode(await configIn(folder, sets), { logger: silentLogger, clock });
   const site = { node: await start(), remote, link };
   onTestFinished(async () => {
     await Promise.all([site.node.stop(), remote.stop(), link.close()]);
@@ -68,7 +69,9 @@ test(`readers that sleep for weeks get all that they are owed (seed ${seed})`, {
       await reader.send(messages);
       reader.owed.push(...messages);
     }
-    if (random.next() < 0.25) {
+    const isMidYear = step === steps / 2;
+    if (isMidYear) sets.push(MAPPINGS);
+    if (random.next() < 0.25 || isMidYear) {
       await site.node.stop();
       clock.leap(STEP_DAYS * DAY);
       site.node = await start();
@@ -81,4 +84,5 @@ test(`readers that sleep for weeks get all that they are owed (seed ${seed})`, {
       reader.wakesAt = step + nap();
     }
   }
+  for (const mapped of ['devices', 'uplink']) expect(site.node.storage.topic(mapped), mapped).toBeDefined();
 });
