@@ -9,7 +9,7 @@ import { Callers } from './callers.ts';
 import type { ModelDependencies } from './dependencies.ts';
 import { Filters } from './filter.ts';
 import { GroupPositions } from './group-positions.ts';
-import { groupReaders } from './group-readers.ts';
+import { groupReaders, retryReaders } from './group-readers.ts';
 import { Groups } from './groups.ts';
 import { HiddenRetries } from './hidden-retries.ts';
 import { KeyIndex } from './key-index.ts';
@@ -72,9 +72,9 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
   const receivers = new Members(parts, 'grpc.');
   const positions = new GroupPositions(parts);
   const groups = new Groups(parts, [members, receivers]);
-  servicesOf(ctx.storage)
-    .get(Readers)
-    ?.register('rocketmq-group', groupReaders(parts, members, positions));
+  const readers = servicesOf(ctx.storage).get(Readers);
+  readers?.register('rocketmq-group', groupReaders(parts, members, positions));
+  readers?.register('rocketmq-retry', retryReaders(parts, members, positions));
   const hidden = new HiddenRetries(clock, positions, (...retry) => sending.retryUnseen(...retry));
   const pulling = new PullService(parts, hidden);
   const lookup = new Lookup(parts);

@@ -13,3 +13,14 @@ export function answerForSessions({ storage, common: { clock, signal } }: OpenNo
       },
     });
 }
+
+/** Without the RocketMQ broker, a node cannot ask how far a group has read its retry topic, so it keeps all of it. */
+export function answerForRetries({ storage }: OpenNode): void {
+  const reader = 'a RocketMQ group, which this node cannot ask';
+  servicesOf(storage)
+    .get(Readers)
+    ?.register('rocketmq-retry', {
+      mayRead: ({ name }) => name.startsWith('.RETRY.') && storage.topic('__robust.rocketmq') !== undefined,
+      claims: async (questions) => questions.map(({ topic, shard }) => ({ topicId: topic.id, shard, reader, from: 0 })),
+    });
+}

@@ -3,7 +3,7 @@ import { nodeFileSystem } from '@robustmq/core';
 import { Loop, Readers, servicesOf } from '@robustmq/core/internal';
 import { roughSize } from '../../cli/progress.ts';
 import type { NodeFeature } from '../../node/node-parts.ts';
-import { answerForSessions } from './absent-broker.ts';
+import { answerForRetries, answerForSessions } from './absent-broker.ts';
 
 /** Together, readers hold much if that is this many bytes, or this part of the data disk's free space. */
 const MUCH_BYTES = 2 ** 30;
@@ -18,6 +18,8 @@ export const feature: NodeFeature = (_app, context, parts) => {
   const { machineClock: clock, logger, readiness, shutdown, config } = parts;
   if (!config.brokers.some(({ definition }) => definition.name === 'mqtt'))
     parts.featureSteps.push({ prepare: answerForSessions });
+  if (!config.brokers.some(({ definition }) => definition.name === 'rocketmq'))
+    parts.featureSteps.push({ prepare: answerForRetries });
   let freeBytes = Number.POSITIVE_INFINITY;
   const held = (): { readonly topic: string; readonly reader: string; readonly bytes: number }[] => {
     if (readiness.phase !== 'running') return [];

@@ -206,3 +206,14 @@ test('a topic that was created again waits only for the queues that have receive
     await untilEmpty('asleep');
     expect(await workOff('work', 'awake')).toEqual(['a']);
   }));
+
+test('a node without the RocketMQ broker keeps the retries of its groups', () =>
+  withNode({ sets: [...SETS, 'brokers.rocketmq.enabled=false'] }, async ({ storage }) => {
+    await storage.internalTopic('__robust.rocketmq');
+    const claimsOn = async (name) => {
+      const question = { topic: await storage.createTopic(name), shard: 0, before: 1, purpose: 'built-in' };
+      return await servicesOf(storage).get(Readers).claims(question);
+    };
+    expect(await claimsOn('.RETRY.g')).toMatchObject([{ from: 0, reader: expect.stringContaining('cannot ask') }]);
+    expect(await claimsOn('t')).toEqual([]);
+  }));
