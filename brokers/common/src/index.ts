@@ -219,7 +219,6 @@ export { deadLetterTopicOf, type History as DeadLetterHistory, toDeadLetter } fr
 export type { DeadLetter, DeadLetters } from './queue/dead-letters.ts';
 export type { DispatchedQueue, Forwarded } from './queue/dispatched.ts';
 export {
-  backlogOf,
   Queues,
   /** @deprecated */
   unknownQueue,

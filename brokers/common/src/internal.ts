@@ -34,7 +34,7 @@ export { DELAY_HEADERS, type IntakeRequest, parseIntakeRequest, parseIsoTime } f
 export { FirstKeys } from './first-keys.ts';
 export { EMPTY_MAP, EMPTY_SET, type LazyMap, type LazySet, withEntry, withMember } from './lazy-collections.ts';
 export { appendWhenReady } from './log/append-when-ready.ts';
-export { countHidden, countVisible, findHidden, type HiddenOffsets } from './log/hidden-offsets.ts';
+export { countHidden, findHidden, type HiddenOffsets } from './log/hidden-offsets.ts';
 export { OMISSIONS, OmissionWatch, type OnOmitted, omissionsIn } from './log/omissions.ts';
 export { readHeaderAt, readSkippingTrimmed } from './log/read-shard.ts';
 export { type Reader, setReaderHolds } from './log/reader-hold.ts';
@@ -86,6 +86,7 @@ export { holdsEarlyDeadLetters, LEAVES_QUEUE_ANNOTATION } from './queue/dead-let
 export { hasLetterWithRecordOf, isLetterWithRecordOf, letterTopicsAmong } from './queue/letter-copies.ts';
 export { letterTopicOf, ROCKETMQ_DEAD_LETTER_PREFIX, sourceIdOfLetterTopic } from './queue/letter-topic.ts';
 export { firstRecords, mergeByAge, peekShards } from './queue/peek.ts';
+export { backlogsAt } from './queue/position-backlogs.ts';
 export { type QueueContents, QueueLookup } from './queue/queue-lookup.ts';
 export { largeQueuesOf, linkedOffsetsOf, queuesReading, unfinishedLettersOf, unknownQueue } from './queue/queues.ts';
 export { readRecord as readQueueRecord } from './queue/records.ts';

@@ -1,5 +1,5 @@
 /** Finds the offsets in a backlog that have no message to deliver: markers, and deleted, aborted or expired records. */
-import { type Clock, expiresAt, lagFrom, nextOffset, type Pace, type Shard, type ShardOffsets } from '@robustmq/core';
+import { type Clock, expiresAt, lagFrom, nextOffset, Pace, type Shard, type ShardOffsets } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import { readSkippingTrimmed } from './read-shard.ts';
 import { batchesIn, openBatch } from './records-in.ts';
@@ -13,6 +13,7 @@ const SCAN_BYTES = 1024 * 1024;
 /** A read ends with its segment, and retention may have left only single records in each. */
 const READS_PER_SCAN = 256;
 const COUNT_TIMEOUT_MS = 2000;
+const COUNTS_AT_ONCE = 16;
 const MAX_DECODED_BYTES = 4 * 1024 * 1024;
 /** Expiry times are rounded up to this, so that neighboring records share a range. */
 const EXPIRY_STEP_MS = 1000;
@@ -27,6 +28,12 @@ export interface HiddenOffsets {
   readonly ranges: readonly Range[];
   /** The topic's setting, on which the ranges depend. */
   readonly messageTtlMs: number | undefined;
+}
+
+export interface Unread {
+  readonly shard: Shard;
+  readonly from: number;
+  readonly offsets: ShardOffsets;
 }
 
 /** With `pace`, it also decodes the records to find their expiry times. */
@@ -86,11 +93,25 @@ export function countHidden(hidden: HiddenOffsets | undefined, from: number, off
 }
 
 /** Like `lagFrom`, without the offsets that one scan finds empty. A shard that is slow or down is not waited for. */
-export async function countVisible(clock: Clock, shard: Shard, from: number, offsets: ShardOffsets): Promise<number> {
+export async function countVisible(
+  clock: Clock,
+  shard: Shard,
+  from: number,
+  offsets: ShardOffsets,
+  timeoutMs: number = COUNT_TIMEOUT_MS,
+): Promise<number> {
   const lag = lagFrom(from, offsets);
-  if (lag === 0) return 0;
+  if (lag === 0 || timeoutMs <= 0) return lag;
   const hidden = findHidden(shard, from, offsets, undefined).catch(() => undefined);
-  return (await settlesWithin(clock, COUNT_TIMEOUT_MS, hidden)) ? lag - countHidden(await hidden, from, offsets) : lag;
+  return (await settlesWithin(clock, timeoutMs, hidden)) ? lag - countHidden(await hidden, from, offsets) : lag;
+}
+
+/** The sum of {@link countVisible} over many shards, which share one timeout. */
+export async function countAllVisible(clock: Clock, all: readonly Unread[]): Promise<number> {
+  const until = clock.monotonic() + COUNT_TIMEOUT_MS;
+  const count = ({ shard, from, offsets }: Unread): Promise<number> =>
+    countVisible(clock, shard, from, offsets, until - clock.monotonic());
+  return (await new Pace(clock).map(all, count, COUNTS_AT_ONCE)).reduce((sum, one) => sum + one, 0);
 }
 
 function hide(ranges: Range[], base: number, end: number, since = 0): void {

@@ -14,20 +14,21 @@ export interface ClaimSources {
 export type NamedNeed = QueueNeed & { readonly kind: string; readonly name: string };
 
 export function queueClaims(sources: ClaimSources & { readonly clock: Clock; readonly logger: Logger }): ReaderKind {
+  const expired = new ExpiredBacklog(sources);
   return {
     mayRead: () => sources.storage.topic('__queues') !== undefined,
     async claims(questions) {
       const ends = new Map(questions.map(({ topic, shard, before }) => [`${topic.id}/${shard}`, before]));
       const backlogs = (await needsFor(sources, questions)).filter(({ what }) => what === 'backlog');
-      const starts = new Map<string, number>();
-      const expired = new ExpiredBacklog(sources);
       const byShard = Map.groupBy(backlogs, ({ topicId, shard }) => `${topicId}/${shard}`);
-      for (const { topic, shard, before, purpose } of questions) {
-        const key = `${topic.id}/${shard}`;
-        const lowest = (byShard.get(key) ?? []).reduce((min, { from }) => Math.min(min, from), before);
-        if (purpose !== 'written')
-          starts.set(key, await expired.endIn(sources.storage.shard(topic, shard), lowest, before));
-      }
+      const toRead = questions.flatMap(({ topic, shard, before, purpose }) => {
+        const from = (byShard.get(`${topic.id}/${shard}`) ?? []).reduce((min, { from }) => Math.min(min, from), before);
+        return purpose === 'written' || from >= before
+          ? []
+          : { shard: sources.storage.shard(topic, shard), from, before };
+      });
+      const starts = new Map<string, number>();
+      for (const [{ topic, index }, end] of await expired.endsIn(toRead)) starts.set(`${topic.id}/${index}`, end);
       return backlogs.map(
         ({ name, topicId, shard, from }): Claim => ({
           topicId,

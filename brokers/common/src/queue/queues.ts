@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { lagFrom, Pace, type QueueSource, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
+import { Pace, type QueueSource, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
 import { LateReads, Loop, Readers, servicesOf, startAfterRestore } from '@robustmq/core/internal';
 import type { SkippingRead } from '../log/read-shard.ts';
 import { openWhenUsed } from '../state/open-when-used.ts';
@@ -13,7 +13,6 @@ import {
   type QueueCommand,
   type QueueDetails,
   type QueueFigures,
-  type QueuePosition,
   type QueueSummary,
   type ReaderKind,
   type RequestOf,
@@ -446,14 +445,6 @@ export class Queues {
       onError: (err) => logger.debug({ err }, 'queues cannot be opened yet'),
     });
   }
-}
-
-/** The number of unfinished offsets in the shard, or undefined while the shard is unavailable. */
-export async function backlogOf(position: QueuePosition, shard: Shard | undefined): Promise<number | undefined> {
-  const offsets = await shard?.offsets().catch(() => undefined);
-  if (offsets === undefined) return undefined;
-  const { next, taken, available, dying } = position;
-  return lagFrom(next, offsets) + taken + available + dying;
 }
 
 /** The published types leave out the members behind this function and the next three. */

@@ -1,5 +1,5 @@
 import type { QueueKey, QueueReport, QueueSource, ReadyMessage, Shard } from '@robustmq/core';
-import { countVisible } from '../log/hidden-offsets.ts';
+import { countAllVisible, type Unread } from '../log/hidden-offsets.ts';
 import type { HostOptions, StateHost } from '../state/state-host.ts';
 import { type AnswerOf, idOf, type QueueCommand, type QueueFigures } from './commands.ts';
 import { peekShards } from './peek.ts';
@@ -54,7 +54,8 @@ export class ShareSource implements QueueSource {
     const shards = await this.#find(key);
     if (shards === undefined) return undefined;
     const queue = idOf('queue', key.name);
-    let count = 0;
+    let removed = 0;
+    const skipped: Unread[] = [];
     for (const [shard, { topicId }] of shards) {
       if (!topics.includes(shard.topic.name)) continue;
       const offsets = await shard.offsets();
@@ -68,10 +69,10 @@ export class ShareSource implements QueueSource {
         to,
       }));
       if (purged === null) continue;
-      count +=
-        purged.removed + (await countVisible(this.#options.clock, shard, purged.next, { ...offsets, committed: end }));
+      removed += purged.removed;
+      skipped.push({ shard, from: purged.next, offsets: { ...offsets, committed: end } });
     }
-    return count;
+    return removed + (await countAllVisible(this.#options.clock, skipped));
   }
 
   async #find({ kind, name }: QueueKey): Promise<(readonly [Shard, ShardFigures])[] | undefined> {

@@ -1,7 +1,7 @@
 /** The share group offsets that `kafka-share-groups.sh` shows, resets and deletes. */
 
-import { backlogOf, type QueuePosition } from '@robustmq/broker-common';
-import { unknownQueue } from '@robustmq/broker-common/internal';
+import type { QueuePosition } from '@robustmq/broker-common';
+import { backlogsAt, unknownQueue } from '@robustmq/broker-common/internal';
 import type { Topic } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
@@ -77,24 +77,43 @@ async function describe(queue: string, requested: RequestedTopics, context: Requ
     known.set(name, (known.get(name) ?? new Map()).set(position.shard, position));
   }
   const wanted = requested ?? [...known].map(([topicName, own]) => ({ topicName, partitions: [...own.keys()] }));
-  const topics = await context.pace.map(wanted, async ({ topicName, partitions: indexes }) => {
-    const topic = topicFor(context, 'describe', byName(topicName));
+  const found = await context.pace.map(wanted, (one) => ({
+    ...one,
+    topic: topicFor(context, 'describe', byName(one.topicName)),
+  }));
+  const shown = found.flatMap(({ topic, topicName, partitions }) =>
+    isFailure(topic) ? [] : partitions.flatMap((index) => known.get(topicName)?.get(index) ?? []),
+  );
+  const lags = await lagsOf(context.version > 0 ? shown : [], context);
+  const topics = await context.pace.map(found, async ({ topic, topicName, partitions: indexes }) => {
     if (isFailure(topic) && requested === null) return [];
     const failed = isFailure(topic) && topic.error === 'TOPIC_AUTHORIZATION_FAILED' ? topic : undefined;
-    const partitions = await context.pace.map(indexes, async (partitionIndex) => {
+    const partitions = await context.pace.map(indexes, (partitionIndex) => {
       const position = isFailure(topic) ? undefined : known.get(topicName)?.get(partitionIndex);
-      const lag = position && context.version > 0 ? await backlogOf(position, queues.shardAt(position)) : undefined;
       return {
         partitionIndex,
         startOffset: position?.floor ?? -1,
         leaderEpoch: -1,
-        lag,
+        lag: position && lags.get(position),
         ...outcomeOf(failed, context),
       };
     });
     return [{ topicName, topicId: idOf(topic), partitions }];
   });
   return topics.flat();
+}
+
+/** Counts as `queue describe` does. */
+async function lagsOf(
+  positions: readonly QueuePosition[],
+  { services: { clock, queues } }: RequestContext,
+): Promise<Map<QueuePosition, number | undefined>> {
+  const all = [...new Set(positions)].flatMap((position) => {
+    const shard = queues.shardAt(position);
+    return shard === undefined ? [] : { shard, position };
+  });
+  const backlogs = await backlogsAt(clock, all);
+  return new Map(all.map(({ position }, at) => [position, backlogs[at]]));
 }
 
 async function reset(

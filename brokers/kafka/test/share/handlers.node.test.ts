@@ -184,3 +184,16 @@ it('delivers a retried dead letter at its old offset, although the record has le
   expect(records).toMatchObject([{ offset: 1, headers: [{ key: 'robust.dead.retries' }] }]);
   expect(await acknowledge(3, [batch(1, 1, ACCEPT)])).toMatchObject(partitionResponse({ errorCode: 0 }));
 });
+
+it('leaves offsets without a record out of the lag', async () => {
+  const { client } = await setUpShareGroup();
+  const { storage } = client.services;
+  const shard = storage.shard(storage.topic('t'), 0);
+  const read = shard.read.bind(shard);
+  const lag = async () =>
+    (await client.call(90, 1, { groups: [{ groupId: 'g', topics: null }] })).groups[0].topics[0].partitions[0].lag;
+  expect(await lag()).toBe(3);
+  // as after compaction has removed the batch
+  shard.read = async (...request) => ({ ...(await read(...request)), chunks: [] });
+  expect(await lag()).toBe(0);
+});

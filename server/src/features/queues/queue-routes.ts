@@ -8,7 +8,7 @@ import {
   Queues,
   type Settlement,
 } from '@robustmq/broker-common';
-import { unknownQueue } from '@robustmq/broker-common/internal';
+import { backlogsAt, unknownQueue } from '@robustmq/broker-common/internal';
 import { type JsonSchema, Pace, type Shard, systemRandom } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
@@ -27,7 +27,6 @@ import { findTopic } from '../topics/topic-routes.ts';
 import { backlogRoutes } from './backlog-routes.ts';
 import { LocalQueues } from './local-queues.ts';
 import { addQueueMetrics } from './metrics.ts';
-import { backlogsAt } from './position-backlogs.ts';
 
 const MAX_MESSAGES = 1000;
 const MAX_WAIT_MS = 20_000;

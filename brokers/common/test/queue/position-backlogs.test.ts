@@ -1,7 +1,7 @@
 import { type Shard, StorageError } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test, vi } from 'vitest';
-import { backlogsAt, type PositionInShard } from '../../../src/features/queues/position-backlogs.ts';
+import { backlogsAt, type PositionInShard } from '../../src/queue/position-backlogs.ts';
 
 const OFFSETS = { logStart: 0, lastStable: 10, committed: 10, epoch: 1 };
 

@@ -1,7 +1,7 @@
 /** Counts a queue's unfinished messages in each of its shards, for its description. */
-import type { QueuePosition } from '@robustmq/broker-common';
-import { countVisible } from '@robustmq/broker-common/internal';
 import { type Clock, lagFrom, Pace, type Shard } from '@robustmq/core';
+import { countVisible } from '../log/hidden-offsets.ts';
+import type { QueuePosition } from './commands.ts';
 
 /** The backlogs of this many shards are read. In the others, each offset counts as a message. */
 const MAX_SCANS = 16;
