@@ -76,6 +76,7 @@ export async function handOverInBatches(
   const run = async (batch: readonly OwnedShard[]): Promise<void> => {
     if (!mayContinue()) return;
     const handovers = batch.flatMap((shard) => plan(options, placement, shard) ?? []);
+    await Promise.allSettled(handovers.map(({ log }) => log.announceHandover()));
     await Promise.allSettled(handovers.map(({ log, to }) => log.drain(notOwner(log.where, to))));
     for (let attempt = 0; attempt < COMMIT_ATTEMPTS; attempt++) if (await commitOwners(cluster, handovers)) return;
   };

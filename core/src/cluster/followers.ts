@@ -1,12 +1,17 @@
 import type { Shard, ShardFollower, Topic } from '../adapter.ts';
 
+export interface HandoverFollower extends ShardFollower {
+  /** A planned move waits for this, so it must end soon and never reject. `lost` follows, or `gained` if it fails. */
+  leaving?(shard: Shard): Promise<void>;
+}
+
 /** The subscribers to changes in which shards this node owns, by topic. */
 export class Followers {
   /** Maps each follower to the topic's shard count as it last saw it. */
-  readonly #byTopic = new Map<string, Map<ShardFollower, number>>();
+  readonly #byTopic = new Map<string, Map<HandoverFollower, number>>();
 
   add(topic: Topic, follower: ShardFollower): () => void {
-    const followers = this.#byTopic.get(topic.id) ?? new Map<ShardFollower, number>();
+    const followers = this.#byTopic.get(topic.id) ?? new Map<HandoverFollower, number>();
     this.#byTopic.set(topic.id, followers.set(follower, topic.shards));
     return () => {
       followers.delete(follower);
@@ -34,6 +39,17 @@ export class Followers {
 
   gained(shard: Shard): void {
     for (const follower of this.#byTopic.get(shard.topic.id)?.keys() ?? []) follower.gained(shard);
+  }
+
+  async leaving(shard: Shard): Promise<void> {
+    const followers = [...(this.#byTopic.get(shard.topic.id)?.keys() ?? [])];
+    await Promise.all(followers.map((follower) => follower.leaving?.(shard)));
+  }
+
+  /** Undoes {@link leaving}. */
+  staying(shard: Shard): void {
+    for (const follower of this.#byTopic.get(shard.topic.id)?.keys() ?? [])
+      if (follower.leaving !== undefined) follower.gained(shard);
   }
 
   lost(shard: Shard): void {

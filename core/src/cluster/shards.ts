@@ -7,7 +7,7 @@ import { readStoredEpochs } from '../chain/stored-epochs.ts';
 import { notOwner, ownerDown, ownerUnknown } from '../membership/errors.ts';
 import { Pace } from '../runtime/async/pace.ts';
 import { StorageError } from '../runtime/errors.ts';
-import { ShardLog } from '../shard/log.ts';
+import { type HandoverListener, ShardLog } from '../shard/log.ts';
 import type { LogEnvironment } from '../shard/log-parts.ts';
 import { LogShard } from '../shard/shard.ts';
 import { unknownTopic } from '../topics/changes.ts';
@@ -29,6 +29,14 @@ export class Shards {
   #storedEpochs = new Map<string, number[]>();
   /** Shared by all shards of this node that were never written. */
   readonly #ownerOfUnwritten: ShardOwner;
+  readonly #handovers: HandoverListener = {
+    leaving: async ({ topic, index }) => {
+      if (this.#followers.has(topic.id)) await this.#followers.leaving(this.shard(topic, index));
+    },
+    staying: ({ topic, index }) => {
+      if (this.#followers.has(topic.id)) this.#followers.staying(this.shard(topic, index));
+    },
+  };
 
   constructor(environment: LogEnvironment, table: TopicTable, allocateProducerId: () => Promise<number>) {
     this.#environment = environment;
@@ -201,13 +209,13 @@ export class Shards {
     const { log } = shard;
     const hasLostOwnership = log.phase === 'stopped' && log.unavailable?.code === 'NOT_OWNER';
     if (!hasLostOwnership || cluster?.owns(log.topic.id, log.index) !== true) return;
-    shard.log = new ShardLog(this.#environment, log.topic, log.index);
+    shard.log = new ShardLog(this.#environment, log.topic, log.index, this.#handovers);
     this.#followers.gained(shard);
   }
 
   #newLog(topic: Topic, index: number): ShardLog {
     const { cluster, signal } = this.#environment;
-    const log = new ShardLog(this.#environment, topic, index);
+    const log = new ShardLog(this.#environment, topic, index, this.#handovers);
     // a request that outlives the storage must not open a segment on an engine that is being closed
     if (signal.aborted) log.stop(new StorageError('CLOSED', 'the node is stopping', { where: log.where }));
     else if (cluster?.owns(topic.id, index) === false) log.stop(notOwner(log.where, cluster.ownerOf(topic.id, index)));

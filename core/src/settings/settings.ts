@@ -21,8 +21,11 @@ export interface ResolvedSettings {
  */
 const LARGE_MESSAGES_ANNOTATION = 'robust.large-messages';
 const LARGE_MESSAGE_BYTES = 16 * 1024 * 1024;
-/** Set for a durable queue. No rule puts such a topic on an engine that loses its records when the node stops. */
-const DURABLE_ANNOTATION = 'robust.durable';
+/**
+ * Set for a durable queue, for retries and for dead letters. No rule puts such a topic on an engine that loses its
+ * records when the node stops.
+ */
+export const DURABLE_ANNOTATION = 'robust.durable';
 
 const SETTING_PATHS = [
   'engine',

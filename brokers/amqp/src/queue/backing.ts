@@ -83,6 +83,8 @@ export interface Backing {
   purge(): Promise<number>;
   /** Resolves when the progress of all messages finished so far is stored, and their dead letters are sent. */
   flush(): Promise<void>;
+  /** Stores the outcomes so far, for the queue's next node. Nothing may be delivered afterwards. Never rejects. */
+  leave?(): Promise<void>;
   /** Stores as much pending state as possible. Never rejects. */
   stop(): Promise<void>;
 }

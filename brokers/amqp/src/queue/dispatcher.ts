@@ -61,6 +61,7 @@ export class QueueDispatcher {
    */
   #isBeingDeleted = false;
   #hasDroppedHeaders = false;
+  #isLeaving = false;
   #isStopped = false;
 
   constructor(shared: QueueServices, spec: QueueSpec, backing: Backing) {
@@ -163,6 +164,7 @@ export class QueueDispatcher {
     for (;;) {
       this.backing.demand();
       await this.settled();
+      if (this.#isLeaving) throw queueMovedError(this.#spec);
       const readyList = this.#nextReadyList();
       // other consumers took the messages that were in memory
       if (readyList === undefined && this.backing.readyLists.some(({ isStarved }) => isStarved)) continue;
@@ -211,6 +213,12 @@ export class QueueDispatcher {
     };
   }
 
+  /** Stops delivering before a planned move. Messages and acknowledgements are accepted until `stop`. Never rejects. */
+  async leave(): Promise<void> {
+    this.#isLeaving = true;
+    await this.backing.leave?.();
+  }
+
   stop(): Promise<void> {
     this.#isStopped = true;
     this.#timer?.cancel();
@@ -240,6 +248,10 @@ export class QueueDispatcher {
 
   #work(): void {
     const { backing } = this;
+    if (this.#isLeaving) {
+      backing.refill(false);
+      return;
+    }
     const now = this.#shared.clock.wall();
     for (let steps = 1; !this.#isStopped && this.#paused === undefined && this.#step(now); steps++)
       // the first step skips the budget check, so a queue with a single message to deliver never waits for busy queues

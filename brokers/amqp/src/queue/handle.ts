@@ -3,7 +3,7 @@
  * consumers.
  */
 import { isStorageError, type RecordToWrite, RobustError, StorageError, sleep, type Topic } from '@robustmq/core';
-import { Backoff } from '@robustmq/core/internal';
+import { Backoff, type HandoverFollower } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
@@ -123,17 +123,21 @@ export class QueueHandle implements StoredQueue {
     );
     if (topic === undefined) return;
     const isStream = this.#spec.rules.type === 'stream';
-    this.#unfollow = shared.storage.follow(topic, {
+    const follower: HandoverFollower = {
       gained: ({ index }) => {
         if (index !== 0) return;
         shared.claims.ensure(topic, this.#spec, () => !this.#isClosed);
         if (!isStream)
           this.#setServer(new ServedQueue(shared, this.#spec, new LogBacking(shared, this.#spec, topic, writer)));
       },
+      leaving: async ({ index }) => {
+        if (index === 0) await this.served?.leave();
+      },
       lost: ({ index }) => {
         if (index === 0 && !isStream) this.#setServer(undefined);
       },
-    });
+    };
+    this.#unfollow = shared.storage.follow(topic, follower);
   }
 
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined {

@@ -223,6 +223,10 @@ export class LogBacking implements Backing {
     return this.#progressWriter.flush();
   }
 
+  leave(): Promise<void> {
+    return this.#progressWriter.leave(() => this.#endEpoch());
+  }
+
   stop(): Promise<void> {
     this.#isStopped = true;
     this.#reportWeights();

@@ -80,6 +80,13 @@ export class ProgressWriter {
     else await this.#lastProgressWrite;
   }
 
+  /** Writes the changes so far, then calls `endEpoch`. Later changes are still written. Never rejects. */
+  async leave(endEpoch: () => Promise<void> | undefined): Promise<void> {
+    await settlesWithin(this.#shared.clock, STOP_TIMEOUT_MS, this.flush().then(endEpoch)).catch((err: unknown) =>
+      this.#shared.logger.debug({ err }, 'a queue moves without saving its state'),
+    );
+  }
+
   /** Writes the remaining changes, then calls `endEpoch` as the final write. */
   async stop(endEpoch: () => Promise<void> | undefined): Promise<void> {
     if (this.#isStopped) return;

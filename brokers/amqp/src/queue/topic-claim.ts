@@ -25,7 +25,7 @@ import {
   type TopicOverrides,
   type TopicSettings,
 } from '@robustmq/core';
-import { holdAnnotations, holdOn, QUEUE_NAME_ANNOTATION } from '@robustmq/core/internal';
+import { DURABLE_ANNOTATION, holdAnnotations, holdOn, QUEUE_NAME_ANNOTATION } from '@robustmq/core/internal';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import { NEVER, type QueueRules, refusesWhenFull } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
@@ -34,8 +34,6 @@ import type { QueueSpec } from './spec.ts';
 const STREAM_START_ANNOTATION = 'amqp.stream-start';
 const GUARDED_ANNOTATION = 'robust.guarded';
 const LARGE_MESSAGES_ANNOTATION = 'robust.large-messages';
-/** Keeps a rule from putting the topic on the engine `memory`. */
-const DURABLE_ANNOTATION = 'robust.durable';
 /** Set on a claimed topic that outlives its queue. The value is {@link QueueSpec.broker}. */
 const BROKER_ANNOTATION = 'amqp.broker';
 /** What an archive keeps. The rest of a claim needs a running queue: without one, a guard would refuse all writes. */

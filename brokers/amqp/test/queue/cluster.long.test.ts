@@ -1,9 +1,13 @@
-import { StorageError, systemClock } from '@robustmq/core';
+import { StorageError, sleep, systemClock } from '@robustmq/core';
 import { LocalNodes } from '@robustmq/core/testing';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
+import { DispatchedQueue } from '../../../common/src/queue/dispatched.ts';
 import { countReads } from '../../../common/test/count-reads.ts';
 import { AT_LEAST_ONCE, bodyOf, closeTestNodes, deadLetterTo, numbers, openStoreOn } from './test-node.ts';
+
+/** Longer than a handover takes. */
+const SLOW_WRITE_MS = 1000;
 
 let cluster: Nodes;
 
@@ -130,6 +134,43 @@ test('when the owner dies, consumers continue and immediately receive its unackn
   await all[0].kill();
   await expect.poll(consumer.bodies).toEqual(['1', '2']);
   expect(consumer.got.every(({ redelivered }) => redelivered)).toBe(true);
+});
+
+test('a planned move returns only unacknowledged messages, even if acknowledgements are slow to be stored', async () => {
+  const { declare, move } = await start([1, 2]);
+  const [first, second] = await declare('q');
+  await move('q', 1);
+  await first.putAll('123');
+  const [acked] = [await first.get(), await first.get()];
+  await first.queue.counts({ flush: true });
+  const { advance } = DispatchedQueue.prototype;
+  const slow = vi.spyOn(DispatchedQueue.prototype, 'advance').mockImplementationOnce(async function (...call) {
+    await sleep({ clock: systemClock }, SLOW_WRITE_MS);
+    return await advance.apply(this, call);
+  });
+  onTestFinished(() => slow.mockRestore());
+  acked.settle('ack');
+  await move('q', 2);
+  const { got, bodies } = await second.consume();
+  await expect.poll(bodies).toContain('3');
+  expect(got.map((one) => [bodyOf(one), one.redelivered])).toEqual([
+    ['2', true],
+    ['3', false],
+  ]);
+});
+
+test('a queue delivers again after its move has failed', async () => {
+  const { all, declare, move } = await start([1, 2]);
+  const [first] = await declare('q');
+  await move('q', 1);
+  const consumer = await first.consume();
+  const [{ storage }] = all;
+  const drain = vi.spyOn(storage.shard(storage.topic('q'), 0).log, 'drain').mockRejectedValue(new Error('failed'));
+  await storage.moveShard(storage.topic('q'), 0, 2);
+  await expect.poll(() => drain).toHaveBeenCalled();
+  await first.put('a');
+  await expect.poll(consumer.bodies).toEqual(['a']);
+  drain.mockRestore();
 });
 
 const SEEDS = numbers(Number(process.env.AMQP_SEEDS ?? 1)).map((seed) => Number(seed) + 1);
