@@ -13,7 +13,12 @@ import {
   type StoredRecord,
   type Topic,
 } from '@robustmq/core';
-import { mirrorRefusal, QUEUE_NAME_ANNOTATION, queueOfSeparateTopic } from '@robustmq/core/internal';
+import {
+  DURABLE_ANNOTATION,
+  mirrorRefusal,
+  QUEUE_NAME_ANNOTATION,
+  queueOfSeparateTopic,
+} from '@robustmq/core/internal';
 import { recordsAt } from '../log/records-at.ts';
 import { RecordReader } from '../log/records-in.ts';
 import { retryUntil } from '../retry-until.ts';
@@ -187,7 +192,7 @@ export class DeadLetters {
     if (history.kind === 'subscription' || history.kind === 'bridge')
       await requireSameName(storage, shard, history.offset, record);
     const again = toRetry(record, history.retries, clock.wall());
-    if (!mayReachAll && (await hasOtherReader(storage, history, shard, again))) {
+    if (!mayReachAll && (await hasOtherReader(this.#options, history, shard, again))) {
       const why = answer === undefined ? 'cannot be given a message alone' : NOT_RETRIED[answer];
       throw new RobustError(
         'RETRY_REACHES_ALL',
@@ -309,7 +314,10 @@ export class DeadLetters {
     const annotations = isOfQueue
       ? { [EARLY_ANNOTATION]: 'true', ...(queue && { [QUEUE_NAME_ANNOTATION]: queue }) }
       : { [LEAVES_QUEUE_ANNOTATION]: 'true' };
-    const request = { mode: 'ensure', overrides: { annotations } } as const;
+    const request = {
+      mode: 'ensure',
+      overrides: { annotations: { ...annotations, [DURABLE_ANNOTATION]: 'true' } },
+    } as const;
     return requireWritable(await createTopicFor({ storage }, name, request));
   }
 

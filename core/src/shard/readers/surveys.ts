@@ -21,6 +21,7 @@ export class Surveys {
   readonly #world: { readonly clock: Clock; readonly signal: AbortSignal };
   #waiting: Waiting[] = [];
   #isRunning = false;
+  #pause: AbortController | undefined;
   #nextAt = Number.NEGATIVE_INFINITY;
 
   constructor(kind: ReaderKind, world: { readonly clock: Clock; readonly signal: AbortSignal }) {
@@ -36,6 +37,7 @@ export class Surveys {
   ask(question: Question): Promise<Claim[]> {
     const answer = Promise.withResolvers<Claim[]>();
     this.#waiting.push({ question, answer });
+    if (question.isUrgent) this.#pause?.abort();
     if (!this.#isRunning) void this.#run();
     return answer.promise;
   }
@@ -44,7 +46,8 @@ export class Surveys {
     const { clock } = this.#world;
     this.#isRunning = true;
     while (this.#waiting.length > 0) {
-      if (this.#nextAt > clock.monotonic()) await sleep(this.#world, this.#nextAt - clock.monotonic());
+      if (this.#nextAt > clock.monotonic() && !this.#waiting.some(({ question }) => question.isUrgent))
+        await this.#waitForTurn();
       const startedAt = clock.monotonic();
       // a shard has one purpose in a survey, since a claim does not say which question it answers
       const byShard = Map.groupBy(this.#waiting, ({ question }) => keyOf(question.topic.id, question.shard));
@@ -65,6 +68,13 @@ export class Surveys {
       this.#nextAt = clock.monotonic() + PAUSE_FACTOR * workMs;
     }
     this.#isRunning = false;
+  }
+
+  async #waitForTurn(): Promise<void> {
+    const { clock, signal } = this.#world;
+    this.#pause = new AbortController();
+    await sleep({ clock, signal: AbortSignal.any([signal, this.#pause.signal]) }, this.#nextAt - clock.monotonic());
+    this.#pause = undefined;
   }
 
   async #survey(asked: readonly Waiting[]): Promise<void> {

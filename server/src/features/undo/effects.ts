@@ -60,6 +60,8 @@ interface Removal {
   readonly isDeleted?: boolean;
   /** The number of messages that a purge removes. */
   readonly purged?: number;
+  /** The shards whose durable readers have not answered. */
+  readonly unanswered?: ReadonlySet<Shard>;
 }
 
 export async function deletionEffects(context: AdminContext, topic: Topic, erases: boolean): Promise<EffectsJson> {
@@ -88,9 +90,10 @@ export async function changeEffects(
 ): Promise<EffectsJson> {
   const [deleting, after] = [deletingChanges(topic, changed), changed.settings];
   const ofLog = deleting.filter(({ setting }) => !setting.startsWith('table.'));
-  const lossOf = (shard: Shard): Promise<Loss> => lossByChange(context, shard, ofLog, after);
+  const unanswered = new Set<Shard>();
+  const lossOf = (shard: Shard): Promise<Loss> => lossByChange(context, shard, ofLog, after, unanswered);
   const [inLog, ...others] = await Promise.all([
-    ofLog.length > 0 ? effectsOnLog(context, topic, { lossOf, erases }) : noEffects(NONE_NOW),
+    ofLog.length > 0 ? effectsOnLog(context, topic, { lossOf, erases, unanswered }) : noEffects(NONE_NOW),
     ...context.topicExtensions.map((extension) => extension.losses?.(topic, after, deleting)),
   ]);
   const outside = others.flatMap((lines) => lines ?? []);
@@ -154,8 +157,10 @@ async function effectsOnLog(context: AdminContext, topic: Topic, removal: Remova
   };
   try {
     const losses = await inTime(new Pace(clock).map(context.storage().shards(topic), lossOf, SHARDS_AT_ONCE));
-    if (losses === undefined)
-      return { changes: [], backup: 'unknown', lines: ['Could not tell which records go: a shard does not answer.'] };
+    if (losses === undefined) {
+      const why = removal.unanswered?.size ? "the topic's durable readers do not answer" : 'a shard does not answer';
+      return { changes: [], backup: 'unknown', lines: [`Could not tell which records go: ${why}.`] };
+    }
     const stored = countFrom(losses, []);
     if (stored === 0) return noEffects(NONE_NOW);
     const records = removal.purged ?? stored;

@@ -28,12 +28,16 @@ export async function lossOfNewest(shard: Shard, records: number): Promise<Loss>
   return { ...between(stored, committed - records, committed), laterFrom: committed };
 }
 
-/** Every record reaches an age limit in time. A size limit counts only if the shard is over it already. */
+/**
+ * Every record reaches an age limit in time. A size limit counts only if the shard is over it already.
+ * @param unanswered has the shard while its durable readers are asked, and keeps it if they fail
+ */
 export async function lossByChange(
   context: AdminContext,
   shard: Shard,
   changes: readonly DeletingChange[],
   { retention, cleanup, messageTtlMs: ttlMs = -1 }: TopicSettings,
+  unanswered: Set<Shard>,
 ): Promise<Loss> {
   const [stored, now] = [await storedIn(shard), context.clock.wall()];
   const { logStart, committed } = stored.offsets;
@@ -47,7 +51,11 @@ export async function lossByChange(
     takes.has('old') ||
     (takes.has('excess') && bytesOf(stored.segments) > retention.bytes) ||
     (takes.has('expired') && (cleanup === 'compact' || retention.ms < 0 || ttlMs < retention.ms));
-  const owed = takes.has('owed') && !takesRest && logStart < committed && (await firstClaim(context, shard, committed));
+  const owed =
+    takes.has('owed') &&
+    !takesRest &&
+    logStart < committed &&
+    (await firstClaim(context, shard, committed, unanswered));
   if (!owed) return { ...between(stored, logStart, takesRest ? committed : laterFrom), laterFrom };
   // what has waited for the reader may be older than the new retention too
   const overdue = Math.max(laterFrom, endOfRetention(stored, retention, now));
@@ -55,8 +63,11 @@ export async function lossByChange(
   return { ...between(stored, from, committed), laterFrom: overdue, reader: owed.reader };
 }
 
-async function firstClaim({ storage }: AdminContext, { topic, index }: Shard, before: number) {
-  const claims = await servicesOf(storage()).get(Readers)?.claims({ topic, shard: index, before, purpose: 'built-in' });
+async function firstClaim({ storage }: AdminContext, shard: Shard, before: number, unanswered: Set<Shard>) {
+  const question = { topic: shard.topic, shard: shard.index, before, purpose: 'built-in', isUrgent: true } as const;
+  unanswered.add(shard);
+  const claims = await servicesOf(storage()).get(Readers)?.claims(question);
+  unanswered.delete(shard);
   return claims?.filter(({ from }) => from < before).sort((a, b) => a.from - b.from)[0];
 }
 

@@ -88,3 +88,14 @@ test('writing a retention where none was needs --yes while a durable reader is o
     from = 20;
     expect((await alter()).code).toBe(0);
   }));
+
+test('a change asks the readers without a pause, and names them if they do not answer', () =>
+  withNode({}, async (node) => {
+    await fill(node);
+    const asked = [];
+    const claims = (questions) => new Promise(() => asked.push(...questions));
+    servicesOf(node.storage).get(Readers).register('test', { claims });
+    const { code, error } = await command(['topic', 'alter', 't', '--retention', '30d'], { node });
+    expect([code, error]).toEqual([1, expect.stringContaining('durable readers do not answer')]);
+    expect(asked).toMatchObject([{ isUrgent: true }]);
+  }));
