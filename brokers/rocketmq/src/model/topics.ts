@@ -7,10 +7,11 @@ import {
   type Shard,
   type Topic,
 } from '@robustmq/core';
+import { DURABLE_ANNOTATION } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
 import type { RocketSettings } from '../settings.ts';
 import type { Callers } from './callers.ts';
-import { groupOfRetryTopic, rocketNameOf, topicNameOf } from './names.ts';
+import { DLQ_PREFIX, groupOfRetryTopic, rocketNameOf, topicNameOf } from './names.ts';
 import type { Caller, Queue, Route } from './port.ts';
 
 /** The number of queues that 4.x producers assume for a topic that does not exist yet. */
@@ -119,8 +120,10 @@ export class Topics {
 
   /** Creates the topic without a permission check, or returns it if another client created it first. */
   async make(name: string, request?: Omit<TopicRequest, 'mode'>): Promise<Topic> {
+    const isOfGroup = groupOfRetryTopic(name) !== undefined || name.startsWith(DLQ_PREFIX);
+    const overrides = { ...request?.overrides, ...(isOfGroup && { annotations: { [DURABLE_ANNOTATION]: 'true' } }) };
     try {
-      return await createTopicFor(this.#ctx, topicNameOf(name), { ...request, mode: 'ensure' });
+      return await createTopicFor(this.#ctx, topicNameOf(name), { ...request, overrides, mode: 'ensure' });
     } catch (error) {
       throw isStorageError(error, 'TOPIC_MIRRORED')
         ? new RocketError('TOPIC_NOT_FOUND', messageWithHint(error))
