@@ -1,6 +1,7 @@
 /** Finds the snapshots that have their own copy of a topic's records. */
 import type { Topic, TopicOverrides } from '../../adapter.ts';
 import type { StoredRecord } from '../../batch/records.ts';
+import { readReferences } from '../../chain/references.ts';
 import type { BlobStore } from '../../engine.ts';
 import type { Meta } from '../../meta/port.ts';
 import { Pace } from '../../runtime/async/pace.ts';
@@ -24,6 +25,8 @@ export interface Copies {
   readonly unreadableSnapshots: readonly string[];
   /** Existing topics that were restored from it. */
   readonly topics: readonly string[];
+  /** Topics that may have had copies, and whose deleted segments a store keeps for snapshots. Those are not read. */
+  readonly keptTopics: readonly string[];
 }
 
 export interface CopySearch {
@@ -53,12 +56,15 @@ export async function copiesOf(name: string, store: BlobStore | undefined, searc
   };
   /** By hash, since snapshots share most chunks. */
   const searched = new Map<string, boolean>();
+  const withCopies = new Set<string>();
   const hasCopy = async (folder: SnapshotFolder, manifest: SnapshotManifest): Promise<boolean> => {
     const all = await Array.fromAsync(folder.topics(manifest));
     const found = all.filter((saved) => saved.name === name || isRestored(saved.overrides));
+    const others = search.mayHaveCopies(all);
     for (const { id } of found) ids.add(id);
+    for (const { id } of others) withCopies.add(id);
     for (const saved of found) if ((await chunksOf(folder, saved)).length > 0) return true;
-    for (const saved of search.mayHaveCopies(all))
+    for (const saved of others)
       for (const chunk of await chunksOf(folder, saved)) {
         const hasOne = searched.get(chunk.sha256) ?? (await hasCopyIn(await folder.blob(chunk), search));
         searched.set(chunk.sha256, hasOne);
@@ -77,7 +83,11 @@ export async function copiesOf(name: string, store: BlobStore | undefined, searc
       if ((await folder.names()).includes(snapshot)) unreadableSnapshots.push(snapshot);
     }
   }
-  return { snapshots, unreadableSnapshots, topics: [...search.topics()].filter(isRestored).map((topic) => topic.name) };
+  const kept = (await readReferences(search.meta)).flatMap(({ reference: { topicId, kept, isReleased } }) =>
+    kept !== undefined && !isReleased && withCopies.has(topicId) ? kept.name : [],
+  );
+  const topics = [...search.topics()].filter(isRestored).map((topic) => topic.name);
+  return { snapshots, unreadableSnapshots, topics, keptTopics: [...new Set(kept)] };
 }
 
 async function chunksOf(folder: SnapshotFolder, saved: SavedTopic): Promise<Chunk[]> {

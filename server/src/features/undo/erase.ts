@@ -56,6 +56,7 @@ async function refuseCopies(context: AdminContext, name: string): Promise<undefi
   const problems = [
     ...(known.length > 0 ? [`are still in ${known.join('; ')}`] : []),
     ...listed('unreadable snapshot', copies?.unreadableSnapshots).map((list) => `may be in ${list}`),
+    ...listed('dead-letter topic', copies?.keptTopics).map((list) => `may be in what stores keep of ${list}`),
     ...(copies === undefined ? [`may be in snapshots, which could not be searched: ${found}`] : []),
     ...(typeof letters === 'string' ? [`may be in dead-letter topics, which could not be searched: ${letters}`] : []),
   ];

@@ -7,6 +7,7 @@ import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Request, Status } from '../../../../brokers/rocketmq/src/remoting/codes.ts';
+import { knownRetentions } from '../../../../core/src/chain/backed-up.ts';
 import { dropOldest } from '../../../../core/src/shard/upkeep/retention.ts';
 import { restoringKey } from '../../../../core/src/topics/table.ts';
 import { connectKafka } from '../../../../test/clients/access/kafka-client.ts';
@@ -411,6 +412,26 @@ test('the list of deleted topics counts the records that a restore brings back a
     expect(await listed('disk')).toMatchObject({ records: 2, goneRecords: 0 });
     for (const name of ['orders', 'disk']) await run(node, `topic restore ${name}`);
     expect([await recordsOf(node, 'orders'), await recordsOf(node, 'disk')]).toEqual([[], ['0 a', '1 b']]);
+  }));
+
+test('an erasure names a deleted dead-letter topic whose records its bucket keeps for snapshots', () =>
+  withStore(async (store) => {
+    const site = await Site.open(inBucket(store));
+    const node = await site.start();
+    await run(node, 'topic create failed --engine lake');
+    await run(node, 'topic create orders --dead-letter-topic failed');
+    const headers = [{ key: 'robust.dead.topic', value: Buffer.from('orders') }];
+    const letters = node.storage.shard(node.storage.topic('failed'), 0);
+    await letters.append([encodeBatch([{ timestamp: Date.now(), key: null, value: Buffer.from('a'), headers }])]);
+    await letters.log.rollNow();
+    await expect.poll(() => knownRetentions(node.meta, letters.topic.id, Date.now()), POLL).not.toEqual([]);
+    await nextSnapshot(node);
+    await run(node, 'topic delete failed');
+    await expect.poll(() => run(node, 'status'), POLL).toContain('stores keep');
+    const erase = async (name) => (await command(['topic', 'delete', name, '--erase'], { node })).error;
+    expect(await erase('orders')).toMatch(/ERASURE_INCOMPLETE.*stores keep of the dead-letter topic failed/);
+    await erase('failed');
+    expect(await erase('orders')).not.toContain('stores keep');
   }));
 
 test('a name that is being restored exists for those who create it, and is missing for those who use it', async () => {
