@@ -103,6 +103,24 @@ test.for(CHANGES)('while %s node by node, subscribers get the messages of both',
     expect((await namesAndPayloads(peer, 2)).sort()).toEqual(['sensors/kitchen new', 'sensors/kitchen old']);
 });
 
+test(
+  'a mapping lasts while a node that may have it is down, and ends when that node starts without it',
+  TIMEOUT,
+  async () => {
+    const cluster = newCluster();
+    const nodes = [];
+    for (const id of [1, 2]) nodes.push(await cluster.start(id, { settings: mapped('sensors') }));
+    await publish(nodes[0], 'sensors/kitchen', ['before']);
+    await cluster.own('any', nodes[0], 'sensors');
+    const isEnded = async () => (await cluster.rows()).some(({ value }) => Buffer.from(value).includes('"ends"'));
+    await nodes[1].kill();
+    await restart(cluster, nodes[0], {});
+    expect(await isEnded()).toBe(false);
+    await cluster.start(2);
+    await expect.poll(isEnded, { timeout: 90_000 }).toBe(true);
+  },
+);
+
 test("a topic's records after its mapping is removed do not reach MQTT, whatever their headers", TIMEOUT, async () => {
   const cluster = newCluster();
   let node = await cluster.start(1, { settings: mapped('sensors') });

@@ -57,6 +57,7 @@ export class MappingHistory {
   readonly #loop: Loop;
   readonly #rows: FollowedRows<Row>;
   readonly #stopServing: () => void;
+  #applied: { readonly rows: unknown; readonly done: Promise<void> } = { rows: [], done: Promise.resolve() };
 
   /** Call this before a message is stored or read. @throws META_UNAVAILABLE */
   static async open(ctx: Context, meta: Meta, mapping: TopicMapping): Promise<MappingHistory> {
@@ -106,18 +107,22 @@ export class MappingHistory {
   }
 
   #apply(): Promise<void> {
-    const mapping = this.#mapping;
+    const [mapping, rows] = [this.#mapping, this.#all()];
+    // each start of a node writes its row again, and there may be a million subscriptions
+    if (isDeepStrictEqual(rows, this.#applied.rows)) return this.#applied.done;
     mapping.setPeriods(
-      this.#all().map(([, row]) => ({
+      rows.map(([, row]) => ({
         rules: isSame(row, this.#own) ? mapping.current : new RuleSet(row.rules, row.catchAll),
         ends: row.ends,
       })),
     );
-    return this.onChange();
+    this.#applied = { rows, done: this.onChange() };
+    return this.#applied.done;
   }
 
-  /** Writes the row even if it exists, so that a node that is about to end the period has to ask again. */
+  /** In a cluster, always writes the row, so that a node that is about to end the period has to ask again. */
   async #join(): Promise<void> {
+    if (this.#ctx.nodes === undefined && this.#ownKey() !== undefined) return await this.#apply();
     let key: string;
     do {
       key = this.#ownKey() ?? String(Number(this.#all().at(-1)?.[0] ?? 0) + 1);
