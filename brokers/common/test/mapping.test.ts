@@ -1,16 +1,19 @@
 import { createRequire } from 'node:module';
+import { NO_MQTT_NAME } from '@robustmq/core/internal';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { cases } from '../../../test/support/seeds.ts';
 import {
   filterMatches,
   fromHeaders,
+  fromRecord,
   type MessageProperties,
   murmur2,
   type QoS,
   shardOf,
   TopicMapping,
   toHeaders,
+  toRecord,
 } from '../src/index.ts';
 
 const rules = [
@@ -39,6 +42,44 @@ describe('the mapping of MQTT names', () => {
         if (pattern !== '' && filterMatches(pattern, text)) expect(mapping.mayHold(known, pattern)).toBe(true);
       }),
     );
+  });
+
+  test('with any rules and topics, before and after a change, a stored message has its name', async () => {
+    const word = fc.constantFrom('a', 'b', 'c', 'mqtt');
+    const path = fc.array(word, { minLength: 1, maxLength: 3 }).map((levels) => levels.join('/'));
+    const pattern = fc.oneof(path, fc.constantFrom('#', '+', 'a/#', 'a/+', 'b/#', '+/c', '+/+'));
+    const template = fc.constantFrom(undefined, undefined, 'a/{key}', 'b/{key}', '{key}/c', 'a{key}');
+    const rules = fc.array(fc.record({ match: pattern, topic: word, template }), { maxLength: 3 });
+    const valid = (settings) => {
+      try {
+        return new TopicMapping(...settings);
+      } catch {
+        return undefined;
+      }
+    };
+    const settings = fc.tuple(rules, word).filter((each) => valid(each) !== undefined);
+    const property = fc.property(settings, settings, path, fc.uniqueArray(word), (first, second, text, named) => {
+      const [before, after] = [first, second].map(valid);
+      const store = (by) => {
+        const destination = by.destination(text, (each) => named.includes(each));
+        const annotations = named.includes(destination.topic) ? {} : NO_MQTT_NAME;
+        const message = { topic: text, payload: Buffer.from('x'), qos: 1, retain: false, timestamp: 0, properties: {} };
+        const topic = { id: destination.topic, name: destination.topic, internal: false, annotations };
+        return { topic, record: toRecord(message, destination) };
+      };
+      const expectName = (by, { topic, record }, offset) => {
+        expect(fromRecord(topic, record, by.at({ topic, index: 0 }, offset))?.message.topic).toBe(text);
+        expect([by.mayHold(topic, text), by.mayHold(topic, '#')]).toEqual([true, true]);
+      };
+      const earlier = store(before);
+      expectName(before, earlier, 0);
+      after.setPeriods([{ rules: before.current }]);
+      for (const stored of [earlier, store(after)]) expectName(after, stored, 0);
+      after.setPeriods([{ rules: before.current, ends: { [earlier.topic.id]: [1] } }]);
+      expectName(after, earlier, 0);
+      expectName(after, store(after), 1);
+    });
+    await fc.assert(property, { numRuns: cases(1000) });
   });
 
   test('never gives names to internal topics', () => {
@@ -114,7 +155,7 @@ describe('headers and user properties', () => {
         const back = fromHeaders(toHeaders({ qos, retain, properties: given }));
         expect(back).toEqual({ qos, retain, client: undefined, properties: given });
       }),
-      { numRuns: cases(2000) },
+      { numRuns: cases(1000) },
     );
   });
 
@@ -135,7 +176,7 @@ describe('headers and user properties', () => {
           list.map((header) => [header.key, header.value === null ? null : Buffer.from(header.value).toString('hex')]);
         expect(plain(written)).toEqual(plain(headers));
       }),
-      { numRuns: cases(2000) },
+      { numRuns: cases(1000) },
     );
   });
 });

@@ -99,7 +99,7 @@ export class RuleSet implements Naming {
       if (name !== rule.topic) return destination;
       return { ...destination, isMapped: true, ...(this.#namedByRule.has(name) && { isKeyFree: true }) };
     }
-    if (name !== this.catchAll && isTopicName(name) && !name.startsWith(BRIDGE_DEAD_LETTER_PREFIX) && exists(name))
+    if (!this.topics.has(name) && isTopicName(name) && !name.startsWith(BRIDGE_DEAD_LETTER_PREFIX) && exists(name))
       return { topic: name, key: name, shards: undefined, isKeyFree: true };
     return { topic: this.catchAll, key: name, shards: undefined, ...(name === this.catchAll && { isMapped: true }) };
   }
