@@ -185,6 +185,18 @@ test("a mapping that takes a topic's name does not open that topic to MQTT-only 
   expect(await other.atLeast(1)).toEqual(['after']);
 });
 
+test('a mapping that is added with the first start that stores mappings hides nothing', TIMEOUT, async () => {
+  const cluster = newCluster();
+  let node = await cluster.start(1);
+  await sleepOn(node, 'sensors/#');
+  await publish(node, 'sensors/kitchen', ['before']);
+  await node.stop();
+  await cluster.deleteRow('mappings/1');
+  node = await cluster.start(1, { settings: mapped('sensors') });
+  await publish(node, 'sensors/kitchen', ['after']);
+  expect(await (await Peer.connect(node.port, 'device', SESSION)).atLeast(2)).toEqual(['before', 'after']);
+});
+
 test('a mapping is forgotten once its records are gone', TIMEOUT, async () => {
   const cluster = newCluster();
   const stored = async () => (await cluster.rows()).filter(({ key }) => key.includes('/mappings/')).length;

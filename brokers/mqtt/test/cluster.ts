@@ -82,6 +82,10 @@ export class Cluster {
     return entries;
   }
 
+  deleteRow(key) {
+    return this.#nodes.meta.commit({ id: `delete ${key}`, deletes: [`brokers/mqtt/${key}`] });
+  }
+
   async close() {
     await Promise.all([...this.#running.values()].map(({ broker }) => broker.close()));
     await this.#nodes.close();

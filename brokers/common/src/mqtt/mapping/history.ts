@@ -66,6 +66,7 @@ export class MappingHistory {
     const rows = await FollowedRows.open({ ...ctx, meta, prefix: PREFIX, codec: CODEC, changed });
     history = new MappingHistory(ctx, mapping, rows);
     try {
+      if (rows.size === 0) await history.#storeFirst();
       await history.#join();
     } catch (error) {
       await history.close();
@@ -120,6 +121,15 @@ export class MappingHistory {
     return this.#applied.done;
   }
 
+  /** Messages can be older than the first row. A rule whose topic does not exist has stored none of them. */
+  async #storeFirst(): Promise<void> {
+    const { storage } = this.#ctx;
+    const { catchAll, rules } = this.#own;
+    if (storage.topic(catchAll) === undefined) return;
+    const used = rules.filter(({ topic }) => storage.topic(topic) !== undefined);
+    await this.#rows.change('1', (row) => row ?? { catchAll, rules: used });
+  }
+
   /** In a cluster, always writes the row, so that a node that is about to end the period has to ask again. */
   async #join(): Promise<void> {
     if (this.#ctx.nodes === undefined && this.#ownKey() !== undefined) return await this.#apply();
@@ -170,15 +180,17 @@ export class MappingHistory {
     await this.#announce(key);
   }
 
-  /** @throws if a node is down, since it may return with these rules */
+  /** @throws if a node is down or its broker does not answer, since it may have these rules */
   async #isUsed(row: Row): Promise<boolean> {
-    const { storage, node } = this.#ctx;
+    const { storage, node, instance } = this.#ctx;
     const brokers = storage.replicationOf?.(storage.topicDefaults).brokers ?? [];
     for (const id of brokers.filter((each) => each !== node.id))
       try {
         if (isSame(row, await this.#service.call(id, {}))) return true;
       } catch (error) {
-        if (!isStorageError(error, 'NOT_SUPPORTED')) throw error; // it runs no MQTT broker
+        const { listeners = {} } = storage.nodes?.().find((each) => each.id === id) ?? {};
+        const hasBroker = Object.keys(listeners).some((setting) => setting.split('.')[1] === instance);
+        if (hasBroker || !isStorageError(error, 'NOT_SUPPORTED')) throw error;
       }
     return false;
   }
