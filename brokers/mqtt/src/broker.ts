@@ -155,9 +155,12 @@ export class MqttBroker implements Broker {
     const traffic = countTraffic(metrics);
     const rights = new NameRights(ctx, mapping);
     const router = new TopicRouter(storage, mapping, ctx.authorizer);
-    addLateRouter(storage, lateRouter(mapping, router));
     const direct = new Publishing(router, publisher, retained, unroutable, ctx.later);
     direct.schemas = ctx.schemas;
+    addLateRouter(
+      storage,
+      lateRouter(mapping, (message) => direct.route(message)),
+    );
     const mayPublish = (principal: Principal, name: string): boolean =>
       this.#services.authorize(principal, 'write', name);
     const copySupport = new CopySupport(ctx);

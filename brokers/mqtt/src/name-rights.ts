@@ -67,8 +67,7 @@ export class NameRights {
   /** Whether new messages with this name or filter are stored only in other topics. */
   #hasLeft(name: string, topic: Topic): boolean {
     const { current, hasChanged } = this.#mapping;
-    if (!hasChanged) return topic.name === current.catchAll && (this.#isTaken(name) || current.givesOwnName(name));
-    if (hasWildcard(name)) return !current.mayHold(topic, name);
+    if (hasWildcard(name)) return hasChanged && !current.mayHold(topic, name);
     const isTaken = this.#isTaken(name);
     if (this.#last?.name !== name || this.#last.isTaken !== isTaken)
       this.#last = { name, isTaken, topic: current.destination(name, () => isTaken).topic };

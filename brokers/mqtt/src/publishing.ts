@@ -114,7 +114,7 @@ export class Publishing {
 
   #start(message: Message, sender: Sender, from: PublishSink, token: number): Promise<void> | undefined {
     if (this.#delayed !== undefined && isDelayed(message)) return this.#sendChecked(message, sender, from, token);
-    const route = this.#route(message, sender);
+    const route = this.route(message, sender.principal);
     if (route instanceof Promise) return this.#sendWhenRouted(route, message, sender, from, token);
     const isChecked = hasSchema(route.topic);
     if (!isChecked && sender.after === undefined) return this.#send(route, message, sender, from, token);
@@ -134,7 +134,7 @@ export class Publishing {
       // a delayed message is routed and checked now, as if it were not delayed
       const delayed = this.#delayed !== undefined && isDelayed(published) ? parseDelayed(published) : undefined;
       const message = delayed?.message ?? published;
-      const route = await this.#route(message, sender);
+      const route = await this.route(message, sender.principal);
       const record = recordOf(message, route, sender.note);
       const refusal = refusalOf(route.topic, record, sizeBound(record));
       if (refusal !== undefined) throw refusal;
@@ -159,7 +159,8 @@ export class Publishing {
     await this.#enqueue(shard, record, sizeBound(record), token === 0 ? undefined : from, token, name);
   }
 
-  #route(message: Message, { principal }: Sender): Route | Promise<Route> {
+  /** Also creates the topic, and prepares it for a retained message. */
+  route(message: Message, principal?: Principal): Route | Promise<Route> {
     const route = this.#router.route(message.topic, principal);
     if (!message.retain) return route;
     if (!(route instanceof Promise)) {

@@ -197,6 +197,87 @@ test('a mapping that is added with the first start that stores mappings hides no
   expect(await (await Peer.connect(node.port, 'device', SESSION)).atLeast(2)).toEqual(['before', 'after']);
 });
 
+test.for(['sensors/#', '$share/workers/sensors/#'])(
+  "%s is not owed a topic's records from before its mapping",
+  TIMEOUT,
+  async (filter) => {
+    const cluster = newCluster();
+    let node = await cluster.start(1);
+    await node.storage.createTopic('sensors', { overrides: { annotations: NO_MQTT_NAME } });
+    await produce(node, 'sensors', 'sensors/kitchen', 'history');
+    await sleepOn(node, filter);
+    node = await restart(cluster, node, mapped('sensors'));
+    await produce(node, 'sensors', 'sensors/kitchen', 'new');
+    node = await restart(cluster, node, mapped('sensors'));
+    expect(await (await Peer.connect(node.port, 'device', SESSION)).atLeast(1)).toEqual(['new']);
+    const other = await Peer.connect(node.port, 'other');
+    await other.subscribe('sensors/#', { qos: 1 }, { userProperties: { from: 'beginning' } });
+    expect(await other.atLeast(2)).toEqual(['history', 'new']);
+  },
+);
+
+test.for(CHANGES)('while %s node by node, new messages do not overtake a backlog', TIMEOUT, async ([, a, b]) => {
+  const cluster = newCluster();
+  const nodes = [];
+  for (const id of [1, 2]) nodes.push(await cluster.start(id, { settings: a }));
+  await sleepOn(nodes[0], 'sensors/+');
+  await publish(nodes[0], 'sensors/kitchen', numbers(0, 300));
+  nodes[1] = await restart(cluster, nodes[1], b);
+  await publish(nodes[0], 'sensors/kitchen', numbers(300, 305));
+  await publish(nodes[1], 'sensors/kitchen', numbers(305, 310));
+  nodes[0] = await restart(cluster, nodes[0], b);
+  await publish(nodes[0], 'sensors/kitchen', numbers(310, 315));
+  const slowly = { ...SESSION, properties: { ...SESSION.properties, receiveMaximum: 2 } };
+  expect(await (await Peer.connect(nodes[0].port, 'device', slowly)).atLeast(315)).toEqual(numbers(0, 315));
+});
+
+test('two names that swap their topics node by node do not wait for each other', TIMEOUT, async () => {
+  const rules = (...topics) => ({ mappings: topics.map((topic, at) => ({ match: `names/${at}`, topic })) });
+  const cluster = newCluster();
+  const nodes = [];
+  for (const id of [1, 2]) nodes.push(await cluster.start(id, { settings: rules('left', 'right') }));
+  await sleepOn(nodes[0], 'names/#');
+  nodes[1] = await restart(cluster, nodes[1], rules('right', 'left'));
+  for (const payload of numbers(0, 40))
+    await publish(nodes[Math.floor(payload / 2) % 2], `names/${payload % 2}`, [payload]);
+  const got = await (await Peer.connect(nodes[0].port, 'device', SESSION)).atLeast(40);
+  expect(got.sort((a, b) => a - b)).toEqual(numbers(0, 40));
+});
+
+test("a new mapping names another protocol's records before every node has it", TIMEOUT, async () => {
+  const cluster = newCluster();
+  const nodes = [];
+  for (const id of [1, 2]) nodes.push(await cluster.start(id));
+  await nodes[0].storage.createTopic('sensors');
+  await sleepOn(nodes[0], '#');
+  await produce(nodes[0], 'sensors', 'kitchen', 'before');
+  nodes[1] = await restart(cluster, nodes[1], mapped('sensors', { template: 'sensors/{key}' }));
+  await produce(nodes[0], 'sensors', 'kitchen', 'after');
+  await publish(nodes[0], 'sensors', ['old node']);
+  const device = await Peer.connect(nodes[0].port, 'device', SESSION);
+  expect(await namesAndPayloads(device, 3)).toEqual(['sensors before', 'sensors/kitchen after', 'sensors old node']);
+});
+
+test('a retained message needs the right to its topic, also when its mapping is forgotten', TIMEOUT, async () => {
+  const cluster = newCluster();
+  let node = await cluster.start(1, { settings: mapped('sensors') });
+  await (await Peer.connect(node.port, '')).publish('sensors/kitchen', 'secret', { retain: true });
+  let denied = 'nothing';
+  const authorize = (_, __, resource) => !resource.topics?.().includes(denied);
+  const look = async () => {
+    const reader = await Peer.connect(node.port, '');
+    await reader.subscribe('sensors/kitchen');
+    return reader.payloads(500);
+  };
+  expect(await look()).toEqual(['secret']);
+  node = await restart(cluster, node, {});
+  await cluster.deleteRow('mappings/1');
+  node = await restart(cluster, node, {}, { authorize });
+  expect(await look()).toEqual(['secret']);
+  denied = 'sensors';
+  expect(await look()).toEqual([]);
+});
+
 test('a mapping is forgotten once its records are gone', TIMEOUT, async () => {
   const cluster = newCluster();
   const stored = async () => (await cluster.rows()).filter(({ key }) => key.includes('/mappings/')).length;

@@ -38,7 +38,8 @@ export async function countDiscarded(backlog: StoredBacklog, configured: Filters
   const known = new Set(next.map(([topicId, index]) => `${topicId}/${index}`));
   const newer = [...ctx.storage.topics()]
     .filter((topic) => removed.some(({ filter }) => mapping.mayHold(topic, filter)))
-    .flatMap(({ id, shards }) => Array.from({ length: shards }, (_, index): StoredShardOffset => [id, index, 0]))
+    .flatMap((topic) => ctx.storage.shards(topic))
+    .map((shard): StoredShardOffset => [shard.topic.id, shard.index, mapping.startOf(shard)])
     .filter(([topicId, index]) => !known.has(`${topicId}/${index}`));
   // the ends come first, because later messages were never part of the backlog
   const ranges = await new Pace(ctx.clock).map(

@@ -18,9 +18,9 @@ async function start(sets = []) {
       await site.server.kill();
       await site.start(next);
     },
-    async send(name, payloads) {
+    async send(name, payloads, options) {
       const sender = await Peer.connect(site.port, '');
-      for (const payload of payloads) await sender.publish(name, payload);
+      for (const payload of payloads) await sender.publish(name, payload, options);
       await sender.leave();
     },
   });
@@ -54,10 +54,13 @@ test.for([
   await device.subscribe('sensors/kitchen');
   await device.leave();
   await site.send('$delayed/1/sensors/kitchen', ['overdue']);
-  await site.send('$delayed/10/sensors/kitchen', ['later']);
+  await site.send('$delayed/10/sensors/kitchen', ['later'], { retain: true });
   await site.crashInto(after);
   const returned = await Peer.connect(site.port, 'device', SESSION);
   expect(await returned.atLeast(2)).toEqual(['overdue', 'later']);
+  const late = await Peer.connect(site.port, 'late');
+  await late.subscribe('sensors/kitchen');
+  expect(await late.atLeast(1)).toEqual(['later']);
 });
 
 test('a dead letter that a retry would hide is kept', TIMEOUT, async () => {

@@ -56,7 +56,7 @@ export class FeedReader {
       const message = known && withExpiry(known.message, record, topic.settings);
       if (message === undefined) {
         // the topic is read only for the messages from before its mapping was removed
-        if (!naming.mayHold(topic, '#') && !this.#options.mapping.current.topics.has(topic.name)) continue;
+        if (!naming.reads(topic)) continue;
         this.#counters.unnamed.value++;
         omitted('mqtt');
       } else if ((secondsLeft(message, now) ?? 1) <= 0) this.#counters.expired.value++;

@@ -51,6 +51,12 @@ export interface InboxScan {
   hasRoom(inbox: Inbox): void;
 }
 
+interface WaitingMessage {
+  readonly name: string;
+  /** See {@link TopicMapping.periodOf}. */
+  readonly period: number;
+}
+
 /**
  * One subscriber's side of the live feed. While its queue has capacity it is fed from the shared tail. When the queue
  * is full it falls back to a cursor in that shard, and reads from the log as capacity returns ({@link pump}) until it
@@ -67,6 +73,8 @@ export class Inbox {
   #lateHistory: LazyMap<string, LateHistory> = EMPTY_MAP;
   /** By {@link shardKey}: the highest late start. The tail's messages below it are not due to every subscription. */
   #lateStarts: LazyMap<string, number> = EMPTY_MAP;
+  /** The messages that wait for the backlog of another shard. */
+  #waiting: LazyMap<TailReader, WaitingMessage> = EMPTY_MAP;
   #closed = false;
 
   constructor(sink: DeliverySink, feed: InboxFeed) {
@@ -202,7 +210,7 @@ export class Inbox {
       this.#fallBehind(tail, { cursor: offset });
       return;
     }
-    if (this.mayTake(tail, offset)) {
+    if (this.mayTake(delivery)) {
       this.sink.take(delivery);
       return;
     }
@@ -211,33 +219,40 @@ export class Inbox {
   }
 
   /**
-   * Whether the subscriber can take the message at this offset now. A change of the mapping moves names to other
-   * shards, so to keep them in order, a message waits for the backlog from before such a change.
+   * Whether the subscriber can take the message now. A change of the mapping moves names to other shards, so to keep a
+   * name in order, its message waits for the backlog in the shards that stored the name earlier.
    */
-  mayTake(tail: TailReader, offset: number): boolean {
-    if (!this.sink.hasRoom(tail.shard)) return false;
+  mayTake({ tail, offset, message }: Delivery): boolean {
     const { mapping } = this.#feed;
-    if (!mapping.hasChanged) return true;
-    const period = mapping.periodOf(tail.shard, offset);
-    for (const [other, { ahead, cursor }] of this.#cursors)
-      if (other !== tail && !ahead && !other.stopped && mapping.periodOf(other.shard, cursor) < period) return false;
-    return true;
+    if (this.#waiting.size > 0) this.#waiting.delete(tail);
+    if (!this.sink.hasRoom(tail.shard)) return false;
+    if (!mapping.hasChanged || this.#cursors.size === 0) return true;
+    const waiting = { name: message.topic, period: mapping.periodOf(tail.shard, offset, message.topic) };
+    if (!this.#hasEarlier(tail, waiting)) return true;
+    this.#waiting = withEntry(this.#waiting, tail, waiting);
+    // others may have waited for this shard's earlier messages
+    if (this.#waiting.size > 1) queueMicrotask(() => this.pump());
+    return false;
   }
 
   /** Called when the queue has capacity again. */
   pump(): void {
-    for (const [tail, { full, cursor }] of this.#cursors)
-      if (full && !tail.stopped && this.mayTake(tail, cursor)) this.#feed.scan(tail).hasRoom(this);
+    for (const [tail, { full }] of this.#cursors) {
+      if (!full || tail.stopped || !this.sink.hasRoom(tail.shard)) continue;
+      const waiting = this.#waiting.get(tail);
+      if (waiting === undefined || !this.#hasEarlier(tail, waiting)) this.#feed.scan(tail).hasRoom(this);
+    }
   }
 
   /** Called by the shared scan when it has no more backlog for the subscriber, which others may have waited for. */
   backlogEnded(): void {
-    if (this.#feed.mapping.hasChanged) this.pump();
+    if (this.#waiting.size > 0) this.pump();
   }
 
   /** Called by the shared scan when the tail can deliver the rest. */
   caughtUp(tail: TailReader): void {
     this.#cursors.delete(tail);
+    this.#waiting.delete(tail);
     if (!tail.stopped) this.#feed.scan(tail).leave(this);
   }
 
@@ -258,6 +273,15 @@ export class Inbox {
       if (filterMatches(each.filter, message.topic) && (stored === undefined || subscriptionWants(each, stored)))
         match.add(each);
     return match.of(message);
+  }
+
+  /** A shard that itself waits counts only if its message is from an earlier period, so no two wait for each other. */
+  #hasEarlier(tail: TailReader, { name, period }: WaitingMessage): boolean {
+    for (const [other, { ahead, cursor }] of this.#cursors) {
+      if (other === tail || ahead || other.stopped || (this.#waiting.get(other)?.period ?? 0) >= period) continue;
+      if (this.#feed.mapping.mayHaveEarlier(other.shard, cursor, name, period)) return true;
+    }
+    return false;
   }
 
   /** A cursor that was ahead of the tail remains until the next matching message, so the tail may have passed it. */

@@ -160,7 +160,7 @@ export class LiveFeed {
 
   /**
    * Restores a returning subscriber's subscriptions and positions, and resolves when they are active. A shard without a
-   * position is read from the beginning. `startOf` gives a subscription's own start offsets, where those may be later.
+   * position is read from its first message. `startOf` gives a subscription's own start offsets, which may be later.
    */
   async resume(
     inbox: Inbox,
@@ -181,7 +181,10 @@ export class LiveFeed {
       inbox.setStartEpochs(subscription.filter, subscription.startEpochs);
       inbox.setLateHistory(subscription.filter, subscription.lateHistory);
     }
-    for (const reader of tails) inbox.resume(reader, positionOf(reader.shard) || firstNewOffset(reader.shard));
+    for (const reader of tails) {
+      const { shard } = reader;
+      inbox.resume(reader, (positionOf(shard) ?? this.mapping.startOf(shard)) || firstNewOffset(shard));
+    }
     for (const subscription of subscriptions)
       for (const [shard, start] of startOf?.(subscription) ?? []) {
         const reader = this.#tails.ofShard(shard);
@@ -222,7 +225,7 @@ export class LiveFeed {
     for (const filter of inbox.subscriptions.keys()) inbox.setStartEpochs(filter, epochs);
     for (const [filter, subscription] of inbox.subscriptions)
       for (const reader of this.#tails.ofFilter(filter)) {
-        const from = positions.get(reader.shard) || firstNewOffset(reader.shard);
+        const from = positions.get(reader.shard) || this.mapping.startOf(reader.shard) || firstNewOffset(reader.shard);
         if (!reader.stopped && inbox.isPast(reader, from)) inbox.rewind(reader, from, subscription);
       }
   }

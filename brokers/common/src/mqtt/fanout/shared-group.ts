@@ -136,7 +136,8 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   /** Starts the group at a returning member's positions. */
   async resume(subscription: Subscription, positionOf: (shard: Shard) => number | undefined): Promise<void> {
     await this.restored;
-    const startOf = (shard: Shard): number => this.#history.skip(shard, positionOf(shard) ?? 0);
+    const startOf = (shard: Shard): number =>
+      this.#history.skip(shard, positionOf(shard) || this.#feed.mapping.startOf(shard));
     await this.#feed.resume(this.inbox, [subscription], startOf);
     this.#beginPass((shard) => positionOf(shard) ?? 0, subscription.startEpochs);
   }

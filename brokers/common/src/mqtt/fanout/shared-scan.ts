@@ -405,7 +405,7 @@ export class SharedScan {
       return;
     }
     try {
-      if (inbox.mayTake(this.#tail, offset)) inbox.sink.take(delivery);
+      if (inbox.mayTake(delivery)) inbox.sink.take(delivery);
       else {
         behind.full = true;
         this.#detach(reader, inbox, offset);

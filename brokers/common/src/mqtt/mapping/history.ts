@@ -1,47 +1,23 @@
 import { isDeepStrictEqual } from 'node:util';
-import {
-  type BrokerContext,
-  FollowedRows,
-  isStorageError,
-  type Meta,
-  Pace,
-  rowCodec,
-  type Topic,
-} from '@robustmq/core';
+import { type BrokerContext, FollowedRows, isStorageError, type Meta } from '@robustmq/core';
 import { Loop, type Service, settlesWithin } from '@robustmq/core/internal';
 import { otherNodeIds } from '../../net/reachable-nodes.ts';
 import { valueService } from '../../state/values.ts';
-import type { Period, TopicMapping } from './mapping.ts';
-import { type MappingRule, RuleSet } from './rule-set.ts';
+import type { TopicMapping } from './mapping.ts';
+import { endsOf, isEmptyBelow, startsOf } from './period-offsets.ts';
+import { isSame, PERIOD_CODEC, PERIOD_PREFIX, type PeriodRow, type Rules, rulesOf } from './period-rows.ts';
+import { RuleSet } from './rule-set.ts';
 
-const PREFIX = 'mappings/';
 const INTERVAL_MS = 30_000;
-/** How long a start waits for the other nodes, and for the shards at which the previous rules end. */
+/** How long each step of a start waits for the other nodes, or for shards. */
 const START_TIMEOUT_MS = 5000;
-const MAX_CONCURRENT_LOOKUPS = 16;
-
-/** The part of the configuration that decides where messages are stored. */
-interface Rules {
-  readonly catchAll: string;
-  readonly rules: readonly Omit<MappingRule, 'shards'>[];
-}
-
-/** The key of a row is the number of its period. */
-interface Row extends Rules {
-  readonly ends?: Period['ends'];
-}
 
 /** A row that the caller has just written, so that the other nodes need not wait for their watch. */
 interface Request {
-  readonly written?: readonly [key: string, row: Row, revision: number];
+  readonly written?: readonly [key: string, row: PeriodRow, revision: number];
 }
 
 type Context = Pick<BrokerContext, 'storage' | 'clock' | 'random' | 'logger' | 'nodes' | 'node' | 'instance'>;
-
-const CODEC = rowCodec<Row>('M', 1, (json) => {
-  if (typeof json.catchAll !== 'string' || !Array.isArray(json.rules)) throw new Error('a field is missing');
-  return json as unknown as Row; // checked above
-});
 
 /**
  * Stores the periods of a mapping in Meta. A period begins when a node starts with its rules, ends once every node has
@@ -55,7 +31,7 @@ export class MappingHistory {
   readonly #own: Rules;
   readonly #service: Service<Request, Rules>;
   readonly #loop: Loop;
-  readonly #rows: FollowedRows<Row>;
+  readonly #rows: FollowedRows<PeriodRow>;
   readonly #stopServing: () => void;
   #applied: { readonly rows: unknown; readonly done: Promise<void> } = { rows: [], done: Promise.resolve() };
 
@@ -63,7 +39,7 @@ export class MappingHistory {
   static async open(ctx: Context, meta: Meta, mapping: TopicMapping): Promise<MappingHistory> {
     let history: MappingHistory | undefined;
     const changed = (): void => void (history === undefined || history.#apply());
-    const rows = await FollowedRows.open({ ...ctx, meta, prefix: PREFIX, codec: CODEC, changed });
+    const rows = await FollowedRows.open({ ...ctx, meta, prefix: PERIOD_PREFIX, codec: PERIOD_CODEC, changed });
     history = new MappingHistory(ctx, mapping, rows);
     try {
       if (rows.size === 0) await history.#storeFirst();
@@ -77,7 +53,7 @@ export class MappingHistory {
     return history;
   }
 
-  private constructor(ctx: Context, mapping: TopicMapping, rows: FollowedRows<Row>) {
+  private constructor(ctx: Context, mapping: TopicMapping, rows: FollowedRows<PeriodRow>) {
     const { clock, logger } = ctx;
     this.#ctx = ctx;
     this.#mapping = mapping;
@@ -99,7 +75,7 @@ export class MappingHistory {
     await this.#rows.close();
   }
 
-  #all(): [key: string, row: Row][] {
+  #all(): [key: string, row: PeriodRow][] {
     return [...this.#rows.entries()].sort(([a], [b]) => Number(a) - Number(b));
   }
 
@@ -114,6 +90,7 @@ export class MappingHistory {
     mapping.setPeriods(
       rows.map(([, row]) => ({
         rules: isSame(row, this.#own) ? mapping.current : new RuleSet(row.rules, row.catchAll),
+        starts: row.starts,
         ends: row.ends,
       })),
     );
@@ -125,19 +102,25 @@ export class MappingHistory {
   async #storeFirst(): Promise<void> {
     const { storage } = this.#ctx;
     const { catchAll, rules } = this.#own;
-    if (storage.topic(catchAll) === undefined) return;
-    const used = rules.filter(({ topic }) => storage.topic(topic) !== undefined);
-    await this.#rows.change('1', (row) => row ?? { catchAll, rules: used });
+    const hasMessages = storage.topic(catchAll) !== undefined;
+    const used = hasMessages ? rules.filter(({ topic }) => storage.topic(topic) !== undefined) : rules;
+    await this.#rows.change('1', (row) => row ?? { catchAll, rules: used, starts: null });
   }
 
   /** In a cluster, always writes the row, so that a node that is about to end the period has to ask again. */
   async #join(): Promise<void> {
-    if (this.#ctx.nodes === undefined && this.#ownKey() !== undefined) return await this.#apply();
-    let key: string;
-    do {
+    await this.#apply();
+    let key = this.#ctx.nodes === undefined ? this.#ownKey() : undefined;
+    // another node may take the number, or end the period
+    while (key === undefined || key !== this.#ownKey()) {
       key = this.#ownKey() ?? String(Number(this.#all().at(-1)?.[0] ?? 0) + 1);
       await this.#rows.change(key, (row) => row ?? this.#own);
-    } while (key !== this.#ownKey()); // another node has taken the number, or ended the period
+    }
+    // from now on the other nodes store each message's name with it, so the new rules cannot misread one
+    await this.#announce(key);
+    if (this.#rows.get(key)?.starts !== undefined) return;
+    const starts = await startsOf(this.#ctx, this.#mapping.current, START_TIMEOUT_MS);
+    await this.#rows.change(key, (row) => row && { starts, ...row });
     await this.#announce(key);
   }
 
@@ -155,33 +138,22 @@ export class MappingHistory {
       if (this.#ownKey() === undefined) await this.#join();
       for (const [key, row] of this.#all()) if (row.ends === undefined) await this.#endIfUnused(key, row);
       for (const [key, { ends }] of this.#all())
-        if (ends !== undefined && (await this.#isEmpty(ends))) await this.#rows.change(key, () => undefined);
+        if (ends !== undefined && (await isEmptyBelow(this.#ctx, ends))) await this.#rows.change(key, () => undefined);
     } catch (err) {
       this.#ctx.logger.debug({ err }, 'cannot update the periods of earlier MQTT mappings; retrying');
     }
   }
 
-  async #endIfUnused(key: string, row: Row): Promise<void> {
+  async #endIfUnused(key: string, row: PeriodRow): Promise<void> {
     const revision = this.#rows.revisionOf(key);
     if (this.#rows.get(key) !== row || isSame(row, this.#own) || (await this.#isUsed(row))) return;
-    const { storage, clock } = this.#ctx;
-    const rules = new RuleSet(row.rules, row.catchAll);
-    const { current } = this.#mapping;
-    const isRenamed = (topic: Topic): boolean =>
-      rules.mayHold(topic, '#') && rules.nameOf(topic, undefined) !== current.nameOf(topic, undefined);
-    const ends: Record<string, number[]> = {};
-    for (const topic of [...storage.topics()].filter((each) => rules.topics.has(each.name) || isRenamed(each)))
-      ends[topic.id] = await new Pace(clock).map(
-        storage.shards(topic),
-        async (shard) => (await shard.offsets()).committed,
-        MAX_CONCURRENT_LOOKUPS,
-      );
+    const ends = await endsOf(this.#ctx, new RuleSet(row.rules, row.catchAll), this.#mapping.current);
     await this.#rows.putMany(new Map([[key, { row: { ...row, ends }, revision }]]));
     await this.#announce(key);
   }
 
   /** @throws if a node is down or its broker does not answer, since it may have these rules */
-  async #isUsed(row: Row): Promise<boolean> {
+  async #isUsed(row: PeriodRow): Promise<boolean> {
     const { storage, node, instance } = this.#ctx;
     const brokers = storage.replicationOf?.(storage.topicDefaults).brokers ?? [];
     for (const id of brokers.filter((each) => each !== node.id))
@@ -194,26 +166,4 @@ export class MappingHistory {
       }
     return false;
   }
-
-  async #isEmpty(ends: NonNullable<Row['ends']>): Promise<boolean> {
-    const { storage } = this.#ctx;
-    for (const [id, offsets] of Object.entries(ends)) {
-      const topic = storage.topicById(id);
-      if (topic === undefined && (await storage.isDeleted?.(id)) === false) return false;
-      for (const shard of topic === undefined ? [] : storage.shards(topic))
-        if ((await shard.offsets()).logStart < (offsets[shard.index] ?? 0)) return false;
-    }
-    return true;
-  }
-}
-
-function rulesOf({ catchAll, rules }: Rules): Rules {
-  return {
-    catchAll,
-    rules: rules.map(({ match, topic, template }) => ({ match, topic, ...(template && { template }) })),
-  };
-}
-
-function isSame(a: Rules, b: Rules): boolean {
-  return isDeepStrictEqual(rulesOf(a), rulesOf(b));
 }

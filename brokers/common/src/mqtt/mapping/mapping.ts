@@ -1,21 +1,9 @@
+import { includesTopic, isAfterStart, isBeforeEnd, offsetIn, type Period, type Place } from './period.ts';
 import { type Destination, type MappingRule, type NamedTopic, type Naming, RuleSet } from './rule-set.ts';
-
-/** A time in which some node stored messages by one set of rules. */
-export interface Period {
-  readonly rules: RuleSet;
-  /** By topic id: where each shard ended once no node used the rules any more. Absent until then. */
-  readonly ends?: Readonly<Record<string, readonly number[]>> | undefined;
-}
-
-/** A shard of a topic. */
-interface Place {
-  readonly topic: NamedTopic;
-  readonly index: number;
-}
 
 /**
  * Relates MQTT names to topics. A new message is stored by the current rules. A stored message keeps its name when the
- * rules change: it is named by the earliest period that includes its offset.
+ * rules change: it is named by the period in which it was stored.
  */
 export class TopicMapping implements Naming {
   readonly current: RuleSet;
@@ -72,6 +60,10 @@ export class TopicMapping implements Naming {
     return this.current.stores(topic, key, name);
   }
 
+  reads(topic: NamedTopic): boolean {
+    return this.rulesOf(topic).some((rules) => rules.reads(topic));
+  }
+
   mayHold(topic: NamedTopic, filter: string): boolean {
     return this.#periods.some((period) => includesTopic(period, topic) && period.rules.mayHold(topic, filter));
   }
@@ -89,23 +81,35 @@ export class TopicMapping implements Naming {
   /** Names the record at this offset. */
   at(shard: Place, offset: number): Naming {
     if (!this.hasChanged) return this.current;
-    const all = this.#periods.filter((period) => period.ends === undefined || offset < endOf(period, shard));
+    const all = this.#periodsAt(shard, offset);
     return all.length === 1 ? this.current : firstOf(all.map(({ rules }) => rules));
   }
 
-  /** A number that is lower for a record that was stored before a change of the rules than for one after it. */
-  periodOf(shard: Place, offset: number): number {
-    const at = this.#periods.findIndex((period) => offset < endOf(period, shard));
-    return at < 0 ? this.#periods.length : at;
+  /** Where a subscription that is older than the topic's mapping starts. Earlier records were no MQTT messages. */
+  startOf(shard: Place): number {
+    const first = this.#periods.find((period) => includesTopic(period, shard.topic) && period.rules.reads(shard.topic));
+    return offsetIn(first?.starts, shard);
   }
-}
 
-function includesTopic({ ends }: Period, { id = '' }: NamedTopic): boolean {
-  return ends === undefined || id in ends;
-}
+  /** The number of periods before that in which the message at this offset was stored. */
+  periodOf(shard: Place, offset: number, name: string): number {
+    const period = this.#periodsAt(shard, offset).find(({ rules }) => rules.isTopicOf(name, shard.topic));
+    return period === undefined ? 0 : this.#periods.indexOf(period);
+  }
 
-function endOf({ ends }: Period, { topic: { id = '' }, index }: Place): number {
-  return ends?.[id]?.[index] ?? 0;
+  /** Whether the shard may have messages with this name, at `from` or later, that are from an earlier period. */
+  mayHaveEarlier(shard: Place, from: number, name: string, period: number): boolean {
+    return this.#periods.some(
+      (each, at) => at < period && isBeforeEnd(each, shard, from) && each.rules.isTopicOf(name, shard.topic),
+    );
+  }
+
+  /** The periods that may have stored a record: those that are known to have begun, newest first, then the others. */
+  #periodsAt(shard: Place, offset: number): Period[] {
+    const all = this.#periods.filter((period) => isBeforeEnd(period, shard, offset));
+    const begun = all.filter((period) => isAfterStart(period, shard, offset)).reverse();
+    return [...begun, ...all.filter((period) => !begun.includes(period))];
+  }
 }
 
 function firstOf(namings: readonly Naming[]): Naming {
@@ -113,6 +117,6 @@ function firstOf(namings: readonly Naming[]): Naming {
     nameOf: (topic, key) =>
       namings.reduce<string | undefined>((name, each) => name ?? each.nameOf(topic, key), undefined),
     stores: (topic, key, name) => namings.some((each) => each.stores(topic, key, name)),
-    mayHold: (topic, filter) => namings.some((each) => each.mayHold(topic, filter)),
+    reads: (topic) => namings.some((each) => each.reads(topic)),
   };
 }

@@ -53,8 +53,8 @@ export interface Naming {
   nameOf(topic: NamedTopic, key: string | undefined): string | undefined;
   /** Whether a message with this name is stored in this topic under this key. */
   stores(topic: NamedTopic, key: string | undefined, name: string): boolean;
-  /** Whether this topic can contain records whose MQTT names match `filter`. */
-  mayHold(topic: NamedTopic, filter: string): boolean;
+  /** Whether any of the topic's records can have an MQTT name. */
+  reads(topic: NamedTopic): boolean;
 }
 
 /**
@@ -124,8 +124,13 @@ export class RuleSet implements Naming {
 
   stores(topic: NamedTopic, key: string | undefined, name: string): boolean {
     if (topicNameProblem(name) !== undefined) return false;
-    const destination = this.destination(name, () => name === topic.name && hasMqttName(topic));
+    const destination = this.#destinationBeside(topic, name);
     return destination.topic === topic.name && (destination.isKeyFree === true || destination.key === key);
+  }
+
+  /** Whether messages with this name are stored in this topic, unless another topic has taken the name. */
+  isTopicOf(name: string, topic: NamedTopic): boolean {
+    return this.#destinationBeside(topic, name).topic === topic.name;
   }
 
   /**
@@ -143,6 +148,7 @@ export class RuleSet implements Naming {
     );
   }
 
+  /** Whether this topic can contain records whose MQTT names match `filter`. */
   mayHold(topic: NamedTopic, filter: string): boolean {
     if (topic.internal || topic.name.startsWith(BRIDGE_DEAD_LETTER_PREFIX)) return false;
     const rules = this.rules.filter((rule) => rule.topic === topic.name);
@@ -155,9 +161,17 @@ export class RuleSet implements Naming {
     return !leavesMqttName(topic) && filterMatches(filter, topic.name) && this.#ruleOf(topic.name) === undefined;
   }
 
+  reads(topic: NamedTopic): boolean {
+    return this.topics.has(topic.name) || this.mayHold(topic, '#');
+  }
+
   /** The topics named by the config that `filter` reads, whether they exist yet or not. */
   configured(filter: string): string[] {
     return [...this.topics].filter((name) => this.mayHold({ name, internal: false }, filter));
+  }
+
+  #destinationBeside(topic: NamedTopic, name: string): Destination {
+    return this.destination(name, () => name === topic.name && hasMqttName(topic));
   }
 
   #ruleOf(name: string): number | undefined {

@@ -164,6 +164,7 @@ export class RetainedMessages {
         const found = retainedMessage(record, homeOf);
         const topic = found && storage.topicById(found.topicId);
         if (found === undefined || topic === undefined || !isIncluded(topic.id)) continue;
+        if (scope?.mayReadFrom?.(found.message.topic, topic) === false) continue;
         const message = withExpiry(found.message, record, topic.settings);
         // the copy has a different key from the original record
         const original = () =>
@@ -218,7 +219,7 @@ export class RetainedMessages {
     this.#index.close();
   }
 
-  /** Looks the record's name up again if it is or was a topic's name. Other names are stored in only one topic. */
+  /** Looks the record's name up again if it is or was a topic's name, since another topic may have a readable one. */
   #newestReadable(
     { key }: StoredRecord,
     mayReadFrom: NonNullable<LookupScope['mayReadFrom']>,

@@ -94,19 +94,24 @@ function* backlogsOf(sessions: Sessions, client: string, session: StoredSession,
     const { name, filter = written } = sharedParts(written);
     const positions = name === undefined ? session.next : (session.groups?.[written] ?? []);
     for (const [range, of] of index.readBy(filter)) {
-      const from = startIn(of, stored, positions);
+      const from = startIn(of, stored, positions, index.firstOf(of));
       if (from !== undefined)
         yield { range, client, from, filter: written, ...(where && { where }), ...(noLocal && { noLocal }) };
     }
   }
 }
 
-/** A shard without a position is read from its beginning. */
-function startIn(range: Range, stored: StoredFilter, positions: readonly StoredShardOffset[]): number | undefined {
+/** A shard without a position is read from `first`. */
+function startIn(
+  range: Range,
+  stored: StoredFilter,
+  positions: readonly StoredShardOffset[],
+  first: number,
+): number | undefined {
   const { topicId, shard, isLost } = range;
-  const offsetIn = (places: readonly StoredShardOffset[] = []): number =>
-    places.find((place) => place[0] === topicId && place[1] === shard)?.[2] ?? 0;
-  const from = Math.max(offsetIn(positions), offsetIn(stored.since));
+  const offsetIn = (places: readonly StoredShardOffset[] = []): number | undefined =>
+    places.find((place) => place[0] === topicId && place[1] === shard)?.[2];
+  const from = Math.max(offsetIn(positions) ?? first, offsetIn(stored.since) ?? 0);
   // it began while the shard was not open, so it may be owed none of these records
   return isLost && from === 0 && stored.startEpochs?.[`${topicId}/${shard}`] !== undefined ? undefined : from;
 }
@@ -117,6 +122,7 @@ type Entry = readonly [index: number, range: Range];
 class RangeIndex {
   readonly #mapping: TopicMapping;
   readonly #byName = new Map<string, { readonly topic: Topic; readonly entries: Entry[] }>();
+  readonly #firstOffsets = new Map<Range, number>();
   readonly #byShard: Map<string, Entry[]>;
   /** The topics whose MQTT names differ from their own. */
   readonly #mapped: readonly string[];
@@ -127,13 +133,19 @@ class RangeIndex {
     this.#byShard = Map.groupBy(ranges.entries(), ([, { topicId, shard }]) => `${topicId}/${shard}`);
     for (const [topicId, entries] of Map.groupBy(ranges.entries(), ([, { topicId }]) => topicId)) {
       const topic = storage.topicById(topicId);
-      if (topic !== undefined) this.#byName.set(topic.name, { topic, entries });
+      if (topic === undefined) continue;
+      this.#byName.set(topic.name, { topic, entries });
+      for (const [, range] of entries) this.#firstOffsets.set(range, mapping.startOf({ topic, index: range.shard }));
     }
     this.#mapped = [...mapping.topics];
   }
 
   at([topicId, shard]: StoredShardOffset): number[] {
     return (this.#byShard.get(`${topicId}/${shard}`) ?? []).map(([index]) => index);
+  }
+
+  firstOf(range: Range): number {
+    return this.#firstOffsets.get(range) ?? 0;
   }
 
   readBy(filter: string): readonly Entry[] {

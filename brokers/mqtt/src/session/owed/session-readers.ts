@@ -67,8 +67,7 @@ export class SessionReaders implements ReaderKind {
 
   mayRead(topic: Topic): boolean {
     const { mapping } = this.#parts;
-    const isMapped = mapping.topics.has(topic.name);
-    return this.#ctx.storage.topic(TOPIC) !== undefined && (isMapped || mapping.mayHold(topic, '#'));
+    return this.#ctx.storage.topic(TOPIC) !== undefined && mapping.reads(topic);
   }
 
   async claims(questions: readonly Question[]): Promise<Claim[]> {

@@ -1,0 +1,31 @@
+/** The Meta rows of a mapping's periods. The key of a row is the number of its period. */
+import { isDeepStrictEqual } from 'node:util';
+import { type RowCodec, rowCodec } from '@robustmq/core';
+import type { Period } from './period.ts';
+import type { MappingRule } from './rule-set.ts';
+
+export const PERIOD_PREFIX = 'mappings/';
+
+/** The part of the configuration that decides where messages are stored. */
+export interface Rules {
+  readonly catchAll: string;
+  readonly rules: readonly Omit<MappingRule, 'shards'>[];
+}
+
+export type PeriodRow = Rules & Omit<Period, 'rules'>;
+
+export const PERIOD_CODEC: RowCodec<PeriodRow> = rowCodec('M', 1, (json) => {
+  if (typeof json.catchAll !== 'string' || !Array.isArray(json.rules)) throw new Error('a field is missing');
+  return json as unknown as PeriodRow; // checked above
+});
+
+export function rulesOf({ catchAll, rules }: Rules): Rules {
+  return {
+    catchAll,
+    rules: rules.map(({ match, topic, template }) => ({ match, topic, ...(template && { template }) })),
+  };
+}
+
+export function isSame(a: Rules, b: Rules): boolean {
+  return isDeepStrictEqual(rulesOf(a), rulesOf(b));
+}
