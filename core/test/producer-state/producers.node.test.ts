@@ -90,6 +90,9 @@ describe('A shard with many short-lived producers', () => {
     await expect(send(id)).rejects.toMatchObject({ code: 'BACKPRESSURE', retryable: true });
     expect(await send(0)).toMatchObject({ base: 0, duplicate: true });
     expect(await send(1, 1)).toMatchObject({ duplicate: false });
+    // as for an MQTT message of QoS 2, or a delayed one
+    const inTransaction = batch(150_000, { transactional: true, timestamp: Math.floor(world.clock.wall()) });
+    expect(await (await world.shard()).append([inTransaction])).toMatchObject({ duplicate: false });
 
     // a recovery does not make the producers recent again
     world.clock.shift += 2 * MINUTE;

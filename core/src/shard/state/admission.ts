@@ -6,13 +6,13 @@ import type { ShardState } from './shard-state.ts';
 
 /** @throws BACKPRESSURE if the shard could remember the batch only by forgetting a producer that may still retry */
 export function checkRoom(
-  producerId: number,
+  header: Pick<BatchHeader, 'producerId' | 'attributes'>,
   pending: number,
   clock: Clock,
   { producers, transactions }: ShardState,
   shard: { readonly where: string },
 ): void {
-  if (producers.hasRoomFor(producerId, pending, clock, transactions)) return;
+  if (producers.hasRoomFor(header, pending, clock, transactions)) return;
   throw new StorageError('BACKPRESSURE', `${producers.size} idempotent producers have just written to this shard`, {
     where: shard.where,
     hint: 'Reuse producers, or add partitions',

@@ -10,7 +10,7 @@ export const RETRY_WINDOW_MS: number = 10 * 60_000;
 
 /** Above this size, producers that have been idle for the retry window are forgotten. */
 const FULL_BYTES = 700_000;
-/** Above this size, new producers wait. */
+/** Above this size, new producers wait, except transactional ones, which include the brokers' own. */
 const MAX_BYTES_FOR_NEW = 750_000;
 /** Above this size, the producers here wait too, since each batch can add a few bytes. */
 const MAX_BYTES_FOR_KNOWN = 780_000;
@@ -49,8 +49,9 @@ export class OlderProducers {
   }
 
   /** Whether a batch of this producer fits, after those of `pending` producers that are not committed yet. */
-  hasRoomFor(id: number, pending: number): boolean {
-    return this.#bytes + pending * MAX_PACKED_BYTES <= (this.#packed.has(id) ? MAX_BYTES_FOR_KNOWN : MAX_BYTES_FOR_NEW);
+  hasRoomFor(id: number, pending: number, isTransactional: boolean): boolean {
+    const limit = isTransactional || this.#packed.has(id) ? MAX_BYTES_FOR_KNOWN : MAX_BYTES_FOR_NEW;
+    return this.#bytes + pending * MAX_PACKED_BYTES <= limit;
   }
 
   /** @param open an open transaction protects its producer, here and in {@link expire} */

@@ -6,7 +6,7 @@
  */
 import type { ProducerState } from '../../adapter.ts';
 import type { BatchHeader } from '../../batch/header.ts';
-import { isControl, nextOffset } from '../../batch/header.ts';
+import { isControl, isTransactional, nextOffset } from '../../batch/header.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { StorageError } from '../../runtime/errors.ts';
 import type { Clock } from '../../runtime/world.ts';
@@ -52,11 +52,17 @@ export class Producers {
    * Whether a batch of this producer can be remembered without forgetting a producer that may still retry.
    * @param pending the number of producers with batches that are dispatched but not committed
    */
-  hasRoomFor(producerId: number, pending: number, clock: Clock, open: OpenTransactions): boolean {
+  hasRoomFor(
+    header: Pick<BatchHeader, 'producerId' | 'attributes'>,
+    pending: number,
+    clock: Clock,
+    open: OpenTransactions,
+  ): boolean {
+    const { producerId } = header;
     if (this.#producers.has(producerId) || this.size + pending < MAX_RECENT) return true;
     this.#older ??= new OlderProducers();
     this.#older.makeRoom(deletionTime(clock), open);
-    return this.#older.hasRoomFor(producerId, pending);
+    return this.#older.hasRoomFor(producerId, pending, isTransactional(header));
   }
 
   /** @throws SEQUENCE_GAP, PRODUCER_FENCED */

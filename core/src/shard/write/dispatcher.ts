@@ -277,7 +277,7 @@ export class Dispatcher implements Dispatchable {
     if (verdict.kind !== 'new' || entry.producerId < 0) return verdict;
     const { derived } = this.#state;
     checkTransaction(entry, entry.extras?.transaction, derived, this.#host);
-    checkRoom(entry.producerId, this.queue.maxPendingProducers, this.#host.environment.clock, derived, this.#host);
+    checkRoom(entry, this.queue.maxPendingProducers, this.#host.environment.clock, derived, this.#host);
     return verdict;
   }
 
