@@ -278,6 +278,29 @@ test('a retained message needs the right to its topic, also when its mapping is 
   expect(await look()).toEqual([]);
 });
 
+test('after two changes, a backlog with no messages between them does not stall', TIMEOUT, async () => {
+  const cluster = newCluster();
+  let node = await cluster.start(1);
+  await sleepOn(node, 'sensors/+');
+  await publish(node, 'other', numbers(0, 500));
+  node = await restart(cluster, node, mapped('sensors'));
+  await publish(node, 'sensors/kitchen', ['first']);
+  node = await restart(cluster, node, {});
+  await publish(node, 'sensors/kitchen', ['second']);
+  expect(await (await Peer.connect(node.port, 'device', SESSION)).atLeast(2)).toEqual(['first', 'second']);
+});
+
+test('a shared subscription that may not read the earlier topic gets the new messages', TIMEOUT, async () => {
+  const cluster = newCluster();
+  let node = await cluster.start(1);
+  await sleepOn(node, '$share/workers/sensors/#');
+  await publish(node, 'sensors/kitchen', ['before']);
+  const authorize = (_, __, resource) => resource.topics?.().every((topic) => topic === 'sensors') ?? true;
+  node = await restart(cluster, node, mapped('sensors'), { authorize });
+  await publish(node, 'sensors/kitchen', ['after']);
+  expect(await (await Peer.connect(node.port, 'device', SESSION)).atLeast(1)).toEqual(['after']);
+});
+
 test('a mapping is forgotten once its records are gone', TIMEOUT, async () => {
   const cluster = newCluster();
   const stored = async () => (await cluster.rows()).filter(({ key }) => key.includes('/mappings/')).length;

@@ -216,8 +216,9 @@ export class DueMessageLoader {
   /** An MQTT message goes where its name is stored when it is due. */
   async #rerouted(message: ReadMessage): Promise<ReadMessage | undefined> {
     const { shard: _, isMapped: __, ...address } = message.address;
-    const [topic, name] = [this.#topicOf(address), address.mqttName];
-    if (topic === undefined || name === undefined) return undefined;
+    const { mqttName: name } = address;
+    if (name === undefined) return undefined;
+    const topic = this.#topicOf(address) ?? { name: address.topic, internal: false };
     const route = await rerouted(this.#port.storage, { topic, name, record: message.record });
     if (route === undefined) return undefined;
     const target = { topic: route.topic.name, topicId: route.topic.id };

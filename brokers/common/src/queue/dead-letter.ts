@@ -20,6 +20,8 @@ export interface History {
   readonly consumer: string;
   readonly reason: string;
   readonly deliveries: number;
+  /** Its MQTT name, if an MQTT reader gave up on it. */
+  readonly name?: string;
   /** The dead letter holds only the history, because its topic would reject the full message. */
   readonly omitted?: boolean;
 }
@@ -53,7 +55,7 @@ export function historyOf({ headers }: StoredRecord): (History & { readonly retr
     return value === null || value === undefined ? undefined : utf8Text(value);
   };
   const number = (name: string): number => (/^\d{1,15}$/.test(text(name) ?? '') ? Number(text(name)) : 0);
-  const topic = text('topic');
+  const [topic, name] = [text('topic'), text('name')];
   if (topic === undefined) return undefined;
   return {
     topic,
@@ -65,6 +67,7 @@ export function historyOf({ headers }: StoredRecord): (History & { readonly retr
     reason: text('reason') ?? '',
     deliveries: number('deliveries'),
     retries: number('retries'),
+    ...(name !== undefined && { name }),
     ...(text('omitted') === 'true' && { omitted: true }),
   };
 }

@@ -25,7 +25,7 @@ import { retryUntil } from '../retry-until.ts';
 import { keyOf } from '../state/record-format.ts';
 import { sizeOf, validateRecord } from '../state/target.ts';
 import { createTopicFor } from '../topics/create-topic.ts';
-import { requireSameName } from '../topics/late-appends.ts';
+import { mqttNamesIn, requireName } from '../topics/late-appends.ts';
 import { murmur2, shardOf } from '../topics/partitioner.ts';
 import { priorityShardOf } from '../topics/priority-shard.ts';
 import { type Ask, type DeadLetterRecord, idOf, type PendingDeadLetters, partsOf } from './commands.ts';
@@ -190,7 +190,7 @@ export class DeadLetters {
       return answer === 'done';
     }
     if (history.kind === 'subscription' || history.kind === 'bridge')
-      await requireSameName(storage, shard, history.offset, record);
+      await requireName(storage, topic, record, history.name);
     const again = toRetry(record, history.retries, clock.wall());
     if (!mayReachAll && (await hasOtherReader(this.#options, history, shard, again))) {
       const why = answer === undefined ? 'cannot be given a message alone' : NOT_RETRIED[answer];
@@ -274,11 +274,13 @@ export class DeadLetters {
     };
     if (topic !== undefined && target !== undefined)
       for await (const records of this.#read(storage.shard(topic, index), messages)) {
+        const nameOf = kind === 'subscription' ? await mqttNamesIn(storage, storage.shard(topic, index)) : undefined;
         const written = records.map((record) => {
           const { offset, timestamp } = record;
           const { reason = 'rejected', deliveries = 0 } = left.get(offset) ?? {};
           const history = { topic: topic.name, shard: index, offset, timestamp, kind, consumer, reason, deliveries };
-          return end(offset, this.#buildDeadLetter(target, record, history));
+          const name = nameOf?.(record);
+          return end(offset, this.#buildDeadLetter(target, record, { ...history, ...(name && { name }) }));
         });
         await Promise.all(written);
       }

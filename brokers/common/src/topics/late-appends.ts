@@ -1,12 +1,22 @@
 /** Delayed messages and dead letters are appended long after they were routed, maybe under other MQTT mappings. */
-import { type RecordToWrite, RobustError, type Shard, type StorageAdapter, type Topic } from '@robustmq/core';
+import {
+  type RecordToWrite,
+  RobustError,
+  type Shard,
+  type StorageAdapter,
+  type StoredRecord,
+  type Topic,
+} from '@robustmq/core';
 import { servicesOf } from '@robustmq/core/internal';
 import { runsMqtt } from './configured-topics.ts';
 
 export type UndatedRecord = Omit<RecordToWrite, 'timestamp'>;
 
+/** It need not exist any more. */
+export type AddressedTopic = Pick<Topic, 'name' | 'internal' | 'annotations'>;
+
 export interface NamedRecord {
-  readonly topic: Topic;
+  readonly topic: AddressedTopic;
   readonly record: UndatedRecord;
   readonly name: string;
 }
@@ -20,10 +30,10 @@ export interface Rerouted {
 /** The mappings of one MQTT broker. */
 export interface LateRouter {
   /** Whether the topic is or was the catch-all topic or the target of a mapping. */
-  knows(topic: Topic): boolean;
+  knows(topic: AddressedTopic): boolean;
   /** The record's MQTT name if it is appended now, or if it is stored at `place`. */
   nameOf(
-    topic: Topic,
+    topic: AddressedTopic,
     record: UndatedRecord,
     place?: { readonly shard: Shard; readonly offset: number },
   ): string | undefined;
@@ -48,20 +58,25 @@ export async function rerouted(storage: StorageAdapter, message: NamedRecord): P
   return (routers.find((router) => router.knows(topic)) ?? routers[0])?.reroute(message);
 }
 
-/** @throws RETRY_LOSES_NAME if a copy of the record at this offset would get another MQTT name, or none */
-export async function requireSameName(
+/** Gives the shard's stored records their MQTT names. */
+export async function mqttNamesIn(
   storage: StorageAdapter,
   shard: Shard,
-  offset: number,
-  record: UndatedRecord,
-): Promise<void> {
-  const { topic } = shard;
+): Promise<(record: StoredRecord) => string | undefined> {
   const routers = await openRouters(storage);
-  const keepsName = (router: LateRouter): boolean => {
-    const name = router.nameOf(topic, record);
-    return name !== undefined && name === router.nameOf(topic, record, { shard, offset });
-  };
-  if (routers.length > 0 && !routers.some(keepsName))
+  const router = routers.find((each) => each.knows(shard.topic)) ?? routers[0];
+  return (record) => router?.nameOf(shard.topic, record, { shard, offset: record.offset });
+}
+
+/** @throws RETRY_LOSES_NAME if the record would have no MQTT name in the topic, or another one than `name` */
+export async function requireName(
+  storage: StorageAdapter,
+  topic: Topic,
+  record: UndatedRecord,
+  name: string | undefined,
+): Promise<void> {
+  const names = (await openRouters(storage)).map((router) => router.nameOf(topic, record));
+  if (names.length > 0 && !names.some((now) => now !== undefined && now === (name ?? now)))
     throw new RobustError(
       'RETRY_LOSES_NAME',
       `the MQTT mappings no longer store this message's name in ${topic.name}`,

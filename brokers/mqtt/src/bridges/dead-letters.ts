@@ -157,6 +157,7 @@ export class BridgeDeadLetters {
       shard: (place?.shard ?? (topic && this.#router.shard({ destination, topic }, record)))?.index ?? 0,
       offset: place?.offset ?? 0,
       timestamp: message.timestamp,
+      name: message.topic,
       kind: 'bridge',
       consumer: `${name} (${direction})`,
       reason: why.slice(0, 200),

@@ -26,6 +26,16 @@ async function start(sets = []) {
   });
 }
 
+/** Leaves one dead letter in the topic `failed`. */
+async function reject(site) {
+  const worker = await Peer.connect(site.port, 'worker', SESSION);
+  await worker.subscribe('$share/workers/sensors/#');
+  await site.send('sensors/kitchen', ['bad']);
+  worker.send({ cmd: 'puback', messageId: (await worker.next()).messageId, reasonCode: 0x80 });
+  await expect.poll(() => site.dead('failed')).toHaveLength(1);
+  await worker.leave();
+}
+
 test("a bridge sends its backlog in order, and no topic's records that it did not reach before", TIMEOUT, async () => {
   const hub = await start();
   const link = await Link.open(hub.port);
@@ -63,19 +73,37 @@ test.for([
   expect(await late.atLeast(1)).toEqual(['later']);
 });
 
+test('a delayed message outlives the topic that its mapping has left', TIMEOUT, async () => {
+  const site = await start([MAPPED]);
+  const device = await Peer.connect(site.port, 'device', SESSION);
+  await device.subscribe('sensors/kitchen');
+  await device.leave();
+  await site.send('$delayed/12/sensors/kitchen', ['later']);
+  await site.crashInto([]);
+  expect((await site.cli('topic delete sensors')).code).toBe(0);
+  expect(await (await Peer.connect(site.port, 'device', SESSION)).atLeast(1)).toEqual(['later']);
+});
+
+test('a dead letter that a retry would rename is kept, also when its original is gone', TIMEOUT, async () => {
+  const site = await start([MAPPED]);
+  await site.cli('topic create sensors --dead-letter-topic failed');
+  await reject(site);
+  await site.cli('topic delete sensors');
+  await site.crashInto(['brokers.mqtt.mappings=[{match: "alarms/#", topic: sensors, template: "alarms/{key}"}]']);
+  await site.cli('topic create sensors');
+  expect((await site.cli('dead retry failed --all --yes')).error).toContain('RETRY_LOSES_NAME');
+});
+
 test('a dead letter that a retry would hide is kept', TIMEOUT, async () => {
   const site = await start();
   await site.cli('topic create mqtt --dead-letter-topic failed');
-  const worker = await Peer.connect(site.port, 'worker', SESSION);
-  await worker.subscribe('$share/workers/sensors/#');
-  await site.send('sensors/kitchen', ['bad']);
-  worker.send({ cmd: 'puback', messageId: (await worker.next()).messageId, reasonCode: 0x80 });
-  await expect.poll(() => site.dead('failed')).toHaveLength(1);
-  await worker.leave();
+  await reject(site);
   await site.crashInto([MAPPED]);
   expect((await site.cli('dead retry failed --all --yes')).error).toContain('RETRY_LOSES_NAME');
   expect(await site.dead('failed')).toHaveLength(1);
   await site.crashInto([]);
+  const reader = await Peer.connect(site.port, 'reader');
+  await reader.subscribe('sensors/kitchen');
   expect((await site.cli('dead retry failed --all --yes')).out).toBe('Retried 1.\n');
-  expect(await (await Peer.connect(site.port, 'worker', SESSION)).atLeast(1)).toEqual(['bad']);
+  expect(await reader.atLeast(1)).toEqual(['bad']);
 });

@@ -279,7 +279,9 @@ export class Inbox {
   #hasEarlier(tail: TailReader, { name, period }: WaitingMessage): boolean {
     for (const [other, { ahead, cursor }] of this.#cursors) {
       if (other === tail || ahead || other.stopped || (this.#waiting.get(other)?.period ?? 0) >= period) continue;
-      if (this.#feed.mapping.mayHaveEarlier(other.shard, cursor, name, period)) return true;
+      // the sink may take nothing from one shard for long, as when it lacks the right to read it
+      if (this.#feed.mapping.mayHaveEarlier(other.shard, cursor, name, period) && this.sink.hasRoom(other.shard))
+        return true;
     }
     return false;
   }
