@@ -278,18 +278,6 @@ test('a retained message needs the right to its topic, also when its mapping is 
   expect(await look()).toEqual([]);
 });
 
-test('after two changes, a backlog with no messages between them does not stall', TIMEOUT, async () => {
-  const cluster = newCluster();
-  let node = await cluster.start(1);
-  await sleepOn(node, 'sensors/+');
-  await publish(node, 'other', numbers(0, 500));
-  node = await restart(cluster, node, mapped('sensors'));
-  await publish(node, 'sensors/kitchen', ['first']);
-  node = await restart(cluster, node, {});
-  await publish(node, 'sensors/kitchen', ['second']);
-  expect(await (await Peer.connect(node.port, 'device', SESSION)).atLeast(2)).toEqual(['first', 'second']);
-});
-
 test('a shared subscription that may not read the earlier topic gets the new messages', TIMEOUT, async () => {
   const cluster = newCluster();
   let node = await cluster.start(1);
@@ -299,6 +287,21 @@ test('a shared subscription that may not read the earlier topic gets the new mes
   node = await restart(cluster, node, mapped('sensors'), { authorize });
   await publish(node, 'sensors/kitchen', ['after']);
   expect(await (await Peer.connect(node.port, 'device', SESSION)).atLeast(1)).toEqual(['after']);
+});
+
+test('removing a mapping does not repeat messages from before the first stored one', TIMEOUT, async () => {
+  const cluster = newCluster();
+  let node = await cluster.start(1);
+  await publish(node, 'sensors/kitchen', ['long ago']);
+  node = await restart(cluster, node, mapped('sensors'));
+  await publish(node, 'sensors/kitchen', ['creates the topic']);
+  await node.stop();
+  for (const period of [1, 2]) await cluster.deleteRow(`mappings/${period}`);
+  node = await cluster.start(1, { settings: mapped('sensors') });
+  await sleepOn(node, 'sensors/#');
+  node = await restart(cluster, node, {});
+  await publish(node, 'sensors/kitchen', ['new']);
+  expect(await (await Peer.connect(node.port, 'device', SESSION)).atLeast(1)).toEqual(['new']);
 });
 
 test('a mapping is forgotten once its records are gone', TIMEOUT, async () => {

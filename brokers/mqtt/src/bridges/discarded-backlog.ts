@@ -39,7 +39,16 @@ export async function countDiscarded(backlog: StoredBacklog, configured: Filters
   const newer = [...ctx.storage.topics()]
     .filter((topic) => removed.some(({ filter }) => mapping.mayHold(topic, filter)))
     .flatMap((topic) => ctx.storage.shards(topic))
-    .map((shard): StoredShardOffset => [shard.topic.id, shard.index, mapping.startOf(shard)])
+    .map(
+      (shard): StoredShardOffset => [
+        shard.topic.id,
+        shard.index,
+        mapping.startOf(
+          shard,
+          removed.map(({ filter }) => filter),
+        ),
+      ],
+    )
     .filter(([topicId, index]) => !known.has(`${topicId}/${index}`));
   // the ends come first, because later messages were never part of the backlog
   const ranges = await new Pace(ctx.clock).map(

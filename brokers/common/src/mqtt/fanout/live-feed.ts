@@ -181,9 +181,10 @@ export class LiveFeed {
       inbox.setStartEpochs(subscription.filter, subscription.startEpochs);
       inbox.setLateHistory(subscription.filter, subscription.lateHistory);
     }
+    const filters = subscriptions.map(({ filter }) => filter);
     for (const reader of tails) {
       const { shard } = reader;
-      inbox.resume(reader, (positionOf(shard) ?? this.mapping.startOf(shard)) || firstNewOffset(shard));
+      inbox.resume(reader, (positionOf(shard) ?? this.mapping.startOf(shard, filters)) || firstNewOffset(shard));
     }
     for (const subscription of subscriptions)
       for (const [shard, start] of startOf?.(subscription) ?? []) {
@@ -225,7 +226,8 @@ export class LiveFeed {
     for (const filter of inbox.subscriptions.keys()) inbox.setStartEpochs(filter, epochs);
     for (const [filter, subscription] of inbox.subscriptions)
       for (const reader of this.#tails.ofFilter(filter)) {
-        const from = positions.get(reader.shard) || this.mapping.startOf(reader.shard) || firstNewOffset(reader.shard);
+        const from =
+          positions.get(reader.shard) || this.mapping.startOf(reader.shard, [filter]) || firstNewOffset(reader.shard);
         if (!reader.stopped && inbox.isPast(reader, from)) inbox.rewind(reader, from, subscription);
       }
   }

@@ -137,7 +137,7 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   async resume(subscription: Subscription, positionOf: (shard: Shard) => number | undefined): Promise<void> {
     await this.restored;
     const startOf = (shard: Shard): number =>
-      this.#history.skip(shard, positionOf(shard) || this.#feed.mapping.startOf(shard));
+      this.#history.skip(shard, positionOf(shard) || this.#feed.mapping.startOf(shard, [subscription.filter]));
     await this.#feed.resume(this.inbox, [subscription], startOf);
     this.#beginPass((shard) => positionOf(shard) ?? 0, subscription.startEpochs);
   }

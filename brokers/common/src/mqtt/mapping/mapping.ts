@@ -85,9 +85,12 @@ export class TopicMapping implements Naming {
     return all.length === 1 ? this.current : firstOf(all.map(({ rules }) => rules));
   }
 
-  /** Where a subscription that is older than the topic's mapping starts. Earlier records were no MQTT messages. */
-  startOf(shard: Place): number {
-    const first = this.#periods.find((period) => includesTopic(period, shard.topic) && period.rules.reads(shard.topic));
+  /** Where subscriptions without a position in the shard start: where a mapping first made it one of theirs. */
+  startOf(shard: Place, filters: readonly string[]): number {
+    const { topic } = shard;
+    const isTheirs = (period: Period): boolean =>
+      includesTopic(period, topic) && filters.some((filter) => period.rules.mayHold(topic, filter));
+    const first = this.#periods.find(isTheirs);
     return offsetIn(first?.starts, shard);
   }
 

@@ -94,7 +94,7 @@ function* backlogsOf(sessions: Sessions, client: string, session: StoredSession,
     const { name, filter = written } = sharedParts(written);
     const positions = name === undefined ? session.next : (session.groups?.[written] ?? []);
     for (const [range, of] of index.readBy(filter)) {
-      const from = startIn(of, stored, positions, index.firstOf(of));
+      const from = startIn(of, stored, positions, index.firstOf(of, filter));
       if (from !== undefined)
         yield { range, client, from, filter: written, ...(where && { where }), ...(noLocal && { noLocal }) };
     }
@@ -122,7 +122,7 @@ type Entry = readonly [index: number, range: Range];
 class RangeIndex {
   readonly #mapping: TopicMapping;
   readonly #byName = new Map<string, { readonly topic: Topic; readonly entries: Entry[] }>();
-  readonly #firstOffsets = new Map<Range, number>();
+  readonly #storage: Surroundings['storage'];
   readonly #byShard: Map<string, Entry[]>;
   /** The topics whose MQTT names differ from their own. */
   readonly #mapped: readonly string[];
@@ -130,12 +130,11 @@ class RangeIndex {
 
   constructor(ranges: readonly Range[], storage: Surroundings['storage'], mapping: TopicMapping) {
     this.#mapping = mapping;
+    this.#storage = storage;
     this.#byShard = Map.groupBy(ranges.entries(), ([, { topicId, shard }]) => `${topicId}/${shard}`);
     for (const [topicId, entries] of Map.groupBy(ranges.entries(), ([, { topicId }]) => topicId)) {
       const topic = storage.topicById(topicId);
-      if (topic === undefined) continue;
-      this.#byName.set(topic.name, { topic, entries });
-      for (const [, range] of entries) this.#firstOffsets.set(range, mapping.startOf({ topic, index: range.shard }));
+      if (topic !== undefined) this.#byName.set(topic.name, { topic, entries });
     }
     this.#mapped = [...mapping.topics];
   }
@@ -144,8 +143,9 @@ class RangeIndex {
     return (this.#byShard.get(`${topicId}/${shard}`) ?? []).map(([index]) => index);
   }
 
-  firstOf(range: Range): number {
-    return this.#firstOffsets.get(range) ?? 0;
+  firstOf({ topicId, shard }: Range, filter: string): number {
+    const topic = this.#mapping.hasChanged ? this.#storage.topicById(topicId) : undefined;
+    return topic === undefined ? 0 : this.#mapping.startOf({ topic, index: shard }, [filter]);
   }
 
   readBy(filter: string): readonly Entry[] {
