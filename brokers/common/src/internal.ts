@@ -46,6 +46,7 @@ export {
   type AmqpSender,
   Bridge,
   type BridgeCopy,
+  type CopyOptions,
   type MqttEndpoint as MqttEnd,
   type QueueAnswers,
   type QueueCopies,

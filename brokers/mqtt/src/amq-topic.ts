@@ -13,6 +13,7 @@ import {
   type AmqpSender,
   Bridge,
   type BridgeCopy,
+  type CopyOptions,
   type MqttEnd,
   type QueueAnswers,
   type QueueCopies,
@@ -122,7 +123,7 @@ class AmqTopicPublishing implements PublishPath {
   }
 
   publish(message: Message, sender: Sender, from: PublishSink, token: number): Promise<void> | undefined {
-    const copy = this.#prepareCopy(message, sender.principal, from);
+    const copy = this.#prepareCopy(message, sender.principal, from, sender);
     if (copy === undefined) return this.#publishing.publish(message, sender, from, token);
     return this.#track(this.#cross(copy, message, sender, from, token));
   }
@@ -136,7 +137,8 @@ class AmqTopicPublishing implements PublishPath {
   }
 
   async prepareWill(will: Message, sender: Sender, inTransaction: boolean): Promise<PreparedWill> {
-    const { records, storeRest } = (await this.#prepareCopy(will, sender.principal, undefined, inTransaction)) ?? {};
+    const { records, storeRest } =
+      (await this.#prepareCopy(will, sender.principal, undefined, { inTransaction, isWill: true })) ?? {};
     return {
       publish: await this.#publishing.prepare(will, sender),
       copies: records,
@@ -148,7 +150,7 @@ class AmqTopicPublishing implements PublishPath {
   hasCopies(will: Message, principal: Principal): Promise<boolean> | undefined {
     return this.#bridge
       .senderFor(principal)
-      ?.prepare(will, true)
+      ?.prepare(will, { inTransaction: true, isWill: true })
       ?.then(
         ({ records }) => records !== undefined,
         () => false,
@@ -170,7 +172,7 @@ class AmqTopicPublishing implements PublishPath {
    */
   async #prepare(message: Message, sender: Sender, inTransaction: boolean): Promise<PreparedWithCopies> {
     const { records, copy, denial } =
-      (await this.#prepareCopy(message, sender.principal, undefined, inTransaction)) ?? {};
+      (await this.#prepareCopy(message, sender.principal, undefined, { inTransaction })) ?? {};
     const publish = await this.#publishing.prepare(message, sender);
     const error = copy && (await new Promise<StorageError | undefined>((resolve) => void copy.store(resolve)));
     if (error !== undefined) throw error;
@@ -188,18 +190,17 @@ class AmqTopicPublishing implements PublishPath {
     message: Message,
     principal: Principal | undefined,
     from: PublishSink | undefined,
-    inTransaction = false,
+    how: CopyOptions,
   ): Promise<QueueCopies | undefined> | undefined {
     if (principal === undefined || isDelayed(message)) return undefined;
     let amqp = from && this.#senders.get(from);
     if (amqp === undefined) {
       amqp = this.#bridge.senderFor(principal);
       // the node is still starting, and the bindings are not known yet
-      if (amqp === undefined)
-        return this.#bridge.joined.then(() => this.#prepareCopy(message, principal, from, inTransaction));
+      if (amqp === undefined) return this.#bridge.joined.then(() => this.#prepareCopy(message, principal, from, how));
       if (from !== undefined) this.#senders.set(from, amqp);
     }
-    return amqp.prepare(message, inTransaction)?.then(
+    return amqp.prepare(message, how)?.then(
       (copies) => {
         if (copies.denial !== undefined) this.#counts.refused(message.topic, copies.denial);
         return { ...copies, copy: copies.copy && this.#counts.counted(message.topic, copies.copy) };

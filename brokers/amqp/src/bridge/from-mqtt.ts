@@ -3,6 +3,7 @@ import {
   type AmqpSender,
   type Bridge,
   type BridgeCopy,
+  type CopyOptions,
   type QueueAnswers,
   type QueueCopies,
   TimeBudget,
@@ -48,7 +49,7 @@ export class FromMqtt implements AmqpSender {
     this.#budget = new TimeBudget(ctx.clock);
   }
 
-  prepare(given: MqttMessage, inTransaction: boolean): Promise<QueueCopies> | undefined {
+  prepare(given: MqttMessage, how: CopyOptions): Promise<QueueCopies> | undefined {
     const { ctx, topology, vhost } = this.#client;
     const message = toAmqp(given);
     const host = topology.catalog.host(vhost);
@@ -59,7 +60,7 @@ export class FromMqtt implements AmqpSender {
     const found = this.#budget.run(route(ctx, topology.catalog, host, exchange, message, mayWrite, skipped));
     if (!(found instanceof Promise) && found.queues.length === 0 && skipped.size === 0 && !found.refusal)
       return undefined;
-    return this.#copyOf(exchange, message, found, skipped, given.topic, inTransaction).catch((error: unknown) =>
+    return this.#copyOf(exchange, message, found, skipped, given.topic, how).catch((error: unknown) =>
       Promise.reject(toStorageError(error)),
     );
   }
@@ -70,11 +71,11 @@ export class FromMqtt implements AmqpSender {
     found: Destinations | Promise<Destinations>,
     skipped: ReadonlySet<KnownQueue>,
     name: string,
-    inTransaction: boolean,
+    { inTransaction, isWill }: CopyOptions,
   ): Promise<QueueCopies> {
     const { queues: routed, refusal, delay } = await found;
     const topic = this.#bridge.mqtt.topicOf(name);
-    const queues = withoutQueueOn(topic, routed);
+    let queues = withoutQueueOn(topic, routed);
     const client = this.#client;
     const allowExchange = (): void => {
       client.allow('write', 'exchange', exchange.name, exchange.resource);
@@ -87,11 +88,14 @@ export class FromMqtt implements AmqpSender {
     const ofQueue =
       forbidden &&
       denialOf(() => client.allow('write', 'queue', forbidden.name, through(exchange.resource, forbidden.resource)));
-    const denial = ofQueue ?? (refusal && toStorageError(refusal));
+    let denial = ofQueue ?? (refusal && toStorageError(refusal));
+    for (const queue of isWill ? queues : []) {
+      const error = await this.#check(message, { queues: [queue], delay }).then(() => undefined, toStorageError);
+      if (error?.retryable) throw error;
+      if (error !== undefined) [queues, denial] = [queues.filter((each) => each !== queue), error];
+    }
     if (queues.length === 0) return { denial };
-    checkSize(message, this.#settings);
-    this.#publishing ??= new Publishing(this.#client);
-    const enqueue = await this.#publishing.prepare(message, { queues, delay });
+    const enqueue = await this.#check(message, { queues, delay });
     const { records, others } = inTransaction
       ? await recordsFor(client, message, { queues, delay })
       : { records: [], others: queues };
@@ -114,6 +118,13 @@ export class FromMqtt implements AmqpSender {
       return others.every(({ id }) => answers.has(id)) ? undefined : toStorageError('refused');
     };
     return { records, copy, storeRest, denial };
+  }
+
+  /** @throws if the message is too large, or a queue's schema refuses it */
+  async #check(message: Message, destinations: Destinations): ReturnType<Publishing['prepare']> {
+    checkSize(message, this.#settings);
+    this.#publishing ??= new Publishing(this.#client);
+    return await this.#publishing.prepare(message, destinations);
   }
 }
 

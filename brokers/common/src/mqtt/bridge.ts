@@ -24,11 +24,15 @@ export interface MqttEndpoint {
 
 /** The route of one MQTT publisher into AMQP queues. */
 export interface AmqpSender {
-  /**
-   * Undefined if the message is routed to no queue. Rejects with a StorageError.
-   * @param inTransaction asks for {@link QueueCopies.records}
-   */
-  prepare(message: Message, inTransaction: boolean): Promise<QueueCopies> | undefined;
+  /** Undefined if the message is routed to no queue. Rejects with a StorageError. */
+  prepare(message: Message, how: CopyOptions): Promise<QueueCopies> | undefined;
+}
+
+export interface CopyOptions {
+  /** Asks for {@link QueueCopies.records}. */
+  readonly inTransaction?: boolean | undefined;
+  /** Nobody can be told of a refusal, so the message skips the queues that refuse its content. */
+  readonly isWill?: boolean | undefined;
 }
 
 export interface QueueCopies {
@@ -42,7 +46,7 @@ export interface QueueCopies {
    * @returns a retryable error if a queue is left
    */
   readonly storeRest?: (answers: QueueAnswers) => Promise<StorageError | undefined>;
-  /** Set if the message skips queues because its publisher lacks a permission. */
+  /** Set if the message skips queues because its publisher lacks a permission, or they refuse a will. */
   readonly denial?: StorageError | undefined;
 }
 

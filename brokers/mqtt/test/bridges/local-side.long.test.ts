@@ -141,7 +141,9 @@ test('a removed bridge keeps its session for seven days, and then leaves nothing
     await broker.close();
   }
   const last = await start([], 8);
-  await expect.poll(async () => (await meta.list({ prefix: '' })).entries).toEqual([]);
+  await expect
+    .poll(async () => (await meta.list({ prefix: '' })).entries.map(({ key }) => key))
+    .toEqual(['mappings/1']);
   await expect.poll(() => last.clients.bridges()).toEqual([]);
   expect(await sessionsOf(last)).toEqual([]);
 });

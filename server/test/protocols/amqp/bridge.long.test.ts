@@ -456,6 +456,27 @@ test.each([
   }),
 );
 
+test.each([
+  ['a persistent session', PERSISTENT_SESSION],
+  ['a clean session', {}],
+])("a queue's schema does not keep the will of %s from the other receivers", (_, session) =>
+  withBridge(async (node, channel) => {
+    for (const queue of ['typed', 'plain']) await declareAndBind(channel, queue, 'a.*');
+    const registered = await fetch(`${urlOf(node)}/subjects/typed-value/versions`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ schemaType: 'JSON', schema: '{"type":"object"}' }),
+    });
+    expect(registered.status).toBe(200);
+    await node.storage.alterTopic('typed', { valueSchema: 'typed-value' });
+    const subscriber = await mqttOn(node, 's', { filter: 'a/+' });
+    const will = { topic: 'a/w', payload: Buffer.from('will'), qos: 1 };
+    (await mqttOn(node, 'd', { ...session, will })).drop();
+    expect(await subscriber.atLeast(1)).toEqual(['will']);
+    expect([await drainQueue(channel, 'plain'), await drainQueue(channel, 'typed')]).toEqual([['will'], []]);
+  }),
+);
+
 test('the delayed copy of a QoS 2 message is stored once, however often the message is sent', () =>
   withBridge(async (node, channel) => {
     await channel.assertExchange('later', 'x-delayed-message', { arguments: { 'x-delayed-type': 'fanout' } });
