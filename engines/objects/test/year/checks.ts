@@ -88,6 +88,8 @@ export class Checks {
     const spanMs = Math.min(ms, settings.segment.ms) + Math.max(ms, changedAt > DAY ? 9 * DAY : 0) / 8;
     const recoveredAt = await this.#recoveredAt(shard, oldest);
     const dueAt = Math.max(oldest?.ackedAt + ms + spanMs, changedAt, recoveredAt === undefined ? 0 : recoveredAt + ms);
+    // an owner that died in this step is replaced or restarted only in the next
+    if (shard.owner?.isRunning === false) return;
     if (this.#now - dueAt > HOUR + this.#faults.outageMsSince(dueAt - ms))
       this.#violation('erasure', `retention is late in ${shard.topic.name}`, `${shard.name} at ${oldest.offset}`);
   }
