@@ -304,6 +304,33 @@ test('removing a mapping does not repeat messages from before the first stored o
   expect(await (await Peer.connect(node.port, 'device', SESSION)).atLeast(1)).toEqual(['new']);
 });
 
+test('a change that is tried on one node and taken back keeps the order', TIMEOUT, async () => {
+  const cluster = newCluster();
+  const nodes = [];
+  for (const id of [1, 2]) nodes.push(await cluster.start(id));
+  await sleepOn(nodes[0], 'sensors/+');
+  await publish(nodes[1], 'sensors/kitchen', numbers(0, 50));
+  nodes[1] = await restart(cluster, nodes[1], mapped('sensors'));
+  await publish(nodes[1], 'sensors/kitchen', numbers(50, 100));
+  nodes[1] = await restart(cluster, nodes[1], {});
+  await publish(nodes[0], 'sensors/kitchen', numbers(100, 150));
+  const slowly = { ...SESSION, properties: { ...SESSION.properties, receiveMaximum: 2 } };
+  expect(await (await Peer.connect(nodes[0].port, 'device', slowly)).atLeast(150)).toEqual(numbers(0, 150));
+});
+
+test('a mapping that is put back gives no names to the records of the time without it', TIMEOUT, async () => {
+  const cluster = newCluster();
+  let node = await cluster.start(1, { settings: mapped('sensors') });
+  await node.storage.createTopic('sensors', { overrides: { annotations: NO_MQTT_NAME } });
+  await sleepOn(node, 'sensors/#');
+  await publish(node, 'sensors/kitchen', ['before']);
+  node = await restart(cluster, node, {});
+  await produce(node, 'sensors', 'sensors/kitchen', 'between');
+  node = await restart(cluster, node, mapped('sensors'));
+  await publish(node, 'sensors/kitchen', ['after']);
+  expect(await (await Peer.connect(node.port, 'device', SESSION)).atLeast(2)).toEqual(['before', 'after']);
+});
+
 test('a mapping is forgotten once its records are gone', TIMEOUT, async () => {
   const cluster = newCluster();
   const stored = async () => (await cluster.rows()).filter(({ key }) => key.includes('/mappings/')).length;

@@ -43,7 +43,7 @@ export class MappingHistory {
     history = new MappingHistory(ctx, mapping, rows);
     try {
       if (rows.size === 0) await history.#storeFirst();
-      await history.#join();
+      await history.#join(history.#own);
     } catch (error) {
       await history.close();
       throw error;
@@ -79,8 +79,11 @@ export class MappingHistory {
     return [...this.#rows.entries()].sort(([a], [b]) => Number(a) - Number(b));
   }
 
+  /** After a change was taken back, the rules get a new period, since their messages follow those of the ended one. */
   #ownKey(): string | undefined {
-    return this.#all().find(([, row]) => row.ends === undefined && isSame(row, this.#own))?.[0];
+    const all = this.#all();
+    const open = all.slice(all.findLastIndex(([, { ends }]) => ends !== undefined) + 1);
+    return open.find(([, row]) => isSame(row, this.#own))?.[0];
   }
 
   #apply(): Promise<void> {
@@ -108,13 +111,13 @@ export class MappingHistory {
   }
 
   /** In a cluster, always writes the row, so that a node that is about to end the period has to ask again. */
-  async #join(): Promise<void> {
+  async #join(own: PeriodRow): Promise<void> {
     await this.#apply();
     let key = this.#ctx.nodes === undefined ? this.#ownKey() : undefined;
     // another node may take the number, or end the period
     while (key === undefined || key !== this.#ownKey()) {
       key = this.#ownKey() ?? String(Number(this.#all().at(-1)?.[0] ?? 0) + 1);
-      await this.#rows.change(key, (row) => row ?? this.#own);
+      await this.#rows.change(key, (row) => row ?? own);
     }
     // from now on the other nodes store each message's name with it, so the new rules cannot misread one
     await this.#announce(key);
@@ -135,8 +138,10 @@ export class MappingHistory {
   /** Never rejects. Until a period has ended, its rules apply to more records than they need to. */
   async #maintain(): Promise<void> {
     try {
-      if (this.#ownKey() === undefined) await this.#join();
-      for (const [key, row] of this.#all()) if (row.ends === undefined) await this.#endIfUnused(key, row);
+      await this.#rejoin();
+      for (const [key, row] of this.#all()) if (!isSame(row, this.#own)) await this.#endIfUnused(key, row);
+      await this.#rejoin();
+      for (const [key, row] of this.#all()) if (isSame(row, this.#own)) await this.#endIfUnused(key, row);
       for (const [key, { ends }] of this.#all())
         if (ends !== undefined && (await isEmptyBelow(this.#ctx, ends))) await this.#rows.change(key, () => undefined);
     } catch (err) {
@@ -144,9 +149,20 @@ export class MappingHistory {
     }
   }
 
+  async #rejoin(): Promise<void> {
+    if (this.#rows.get(this.#ownKey() ?? '')?.starts !== undefined) return;
+    const isCovered = this.#all().some(([, row]) => row.ends === undefined && isSame(row, this.#own));
+    // otherwise this node has stored messages since its period ended, so the new one must not start after them
+    await this.#join(isCovered ? this.#own : { ...this.#own, starts: null });
+  }
+
   async #endIfUnused(key: string, row: PeriodRow): Promise<void> {
     const revision = this.#rows.revisionOf(key);
-    if (this.#rows.get(key) !== row || isSame(row, this.#own) || (await this.#isUsed(row))) return;
+    if (row.ends !== undefined || this.#rows.get(key) !== row) return;
+    const ownKey = this.#ownKey();
+    const isReplaced =
+      ownKey !== undefined && Number(ownKey) > Number(key) && this.#rows.get(ownKey)?.starts !== undefined;
+    if (isSame(row, this.#own) ? !isReplaced : await this.#isUsed(row)) return;
     const ends = await endsOf(this.#ctx, new RuleSet(row.rules, row.catchAll), this.#mapping.current);
     await this.#rows.putMany(new Map([[key, { row: { ...row, ends }, revision }]]));
     await this.#announce(key);

@@ -1,4 +1,12 @@
-import { includesTopic, isAfterStart, isBeforeEnd, offsetIn, type Period, type Place } from './period.ts';
+import {
+  includesTopic,
+  isAfterStart,
+  isBeforeEnd,
+  isBeforeStart,
+  offsetIn,
+  type Period,
+  type Place,
+} from './period.ts';
 import { type Destination, type MappingRule, type NamedTopic, type Naming, RuleSet } from './rule-set.ts';
 
 /**
@@ -81,8 +89,7 @@ export class TopicMapping implements Naming {
   /** Names the record at this offset. */
   at(shard: Place, offset: number): Naming {
     if (!this.hasChanged) return this.current;
-    const all = this.#periodsAt(shard, offset);
-    return all.length === 1 ? this.current : firstOf(all.map(({ rules }) => rules));
+    return firstOf(this.#periodsAt(shard, offset).map(({ rules }) => rules));
   }
 
   /** Where subscriptions without a position in the shard start: where a mapping first made it one of theirs. */
@@ -107,9 +114,15 @@ export class TopicMapping implements Naming {
     );
   }
 
-  /** The periods that may have stored a record: those that are known to have begun, newest first, then the others. */
+  /**
+   * The periods that may name a record: those that are known to have begun, newest first, then the others. Only the
+   * first period that reads a topic also names the records from before it.
+   */
   #periodsAt(shard: Place, offset: number): Period[] {
-    const all = this.#periods.filter((period) => isBeforeEnd(period, shard, offset));
+    const first = this.#periods.find((period) => includesTopic(period, shard.topic) && period.rules.reads(shard.topic));
+    const all = this.#periods.filter(
+      (period) => isBeforeEnd(period, shard, offset) && (period === first || !isBeforeStart(period, shard, offset)),
+    );
     const begun = all.filter((period) => isAfterStart(period, shard, offset)).reverse();
     return [...begun, ...all.filter((period) => !begun.includes(period))];
   }

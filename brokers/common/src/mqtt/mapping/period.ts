@@ -34,6 +34,11 @@ export function isAfterStart({ rules, starts }: Period, shard: Place, offset: nu
   return !!starts && rules.topics.has(shard.topic.name) && offset >= offsetIn(starts, shard);
 }
 
+/** Whether the record is known to be older than the period's start, in one of its own topics. */
+export function isBeforeStart({ rules, starts }: Period, shard: Place, offset: number): boolean {
+  return rules.topics.has(shard.topic.name) && offset < offsetIn(starts, shard);
+}
+
 /** 0 for a topic or shard that was created later. */
 export function offsetIn(offsets: Period['starts'], { topic: { id = '' }, index }: Place): number {
   return offsets?.[id]?.[index] ?? 0;
