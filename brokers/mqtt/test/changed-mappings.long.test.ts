@@ -331,6 +331,18 @@ test('a mapping that is put back gives no names to the records of the time witho
   expect(await (await Peer.connect(node.port, 'device', SESSION)).atLeast(2)).toEqual(['before', 'after']);
 });
 
+test('a topic that a mapping created does not keep the name when the mapping is removed', TIMEOUT, async () => {
+  const cluster = newCluster();
+  let node = await cluster.start(1, { settings: { mappings: [{ match: 'alarms', topic: 'alarms' }] } });
+  await sleepOn(node, '#');
+  await publish(node, 'alarms', ['before']);
+  const authorize = (_, __, resource) => resource.isMqttOnly?.() ?? true;
+  node = await restart(cluster, node, {}, { authorize });
+  await publish(node, 'alarms', ['after']);
+  const { committed } = await shardOf(node, 'alarms').offsets();
+  expect([committed, node.storage.topic('mqtt')?.name]).toEqual([1, 'mqtt']);
+});
+
 test('a mapping is forgotten once its records are gone', TIMEOUT, async () => {
   const cluster = newCluster();
   const stored = async () => (await cluster.rows()).filter(({ key }) => key.includes('/mappings/')).length;

@@ -216,9 +216,9 @@ export class DueMessageLoader {
   /** An MQTT message goes where its name is stored when it is due. */
   async #rerouted(message: ReadMessage): Promise<ReadMessage | undefined> {
     const { shard: _, isMapped: __, ...address } = message.address;
-    const { mqttName: name } = address;
-    if (name === undefined) return undefined;
-    const topic = this.#topicOf(address) ?? { name: address.topic, internal: false };
+    const [topic, name] = [this.#topicOf(address), address.mqttName];
+    // the messages of a deleted topic go with it, since it may have been erased
+    if (topic === undefined || name === undefined) return undefined;
     const route = await rerouted(this.#port.storage, { topic, name, record: message.record });
     if (route === undefined) return undefined;
     const target = { topic: route.topic.name, topicId: route.topic.id };

@@ -1,4 +1,5 @@
-import type { AddressedTopic, LateRouter, UndatedRecord } from '../topics/late-appends.ts';
+import type { Topic } from '@robustmq/core';
+import type { LateRouter, UndatedRecord } from '../topics/late-appends.ts';
 import type { TopicMapping } from './mapping/mapping.ts';
 import type { Route } from './mapping/router.ts';
 import type { Naming } from './mapping/rule-set.ts';
@@ -25,7 +26,7 @@ export function lateRouter(mapping: TopicMapping, route: (message: Message) => R
 }
 
 function read(
-  topic: AddressedTopic,
+  topic: Topic,
   record: UndatedRecord,
   naming: Pick<Naming, 'nameOf' | 'stores'>,
 ): RecordAsMessage | undefined {

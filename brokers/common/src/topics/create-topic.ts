@@ -69,7 +69,6 @@ function overridesOf(storage: StorageAdapter, name: string, request: TopicReques
   const { takesMqttName, overrides = {}, defaultShards } = request;
   const configured = configurationOf(storage, name, overrides.annotations);
   const shards = overrides.shards ?? configured.mappedShards ?? (configured.hasShards ? undefined : defaultShards);
-  // MQTT's own topics belong to MQTT, whoever creates them
-  const claim = configured.isMapped || takesMqttName ? {} : NO_MQTT_NAME;
+  const claim = takesMqttName ? {} : NO_MQTT_NAME;
   return { ...overrides, ...(shards !== undefined && { shards }), annotations: { ...overrides.annotations, ...claim } };
 }

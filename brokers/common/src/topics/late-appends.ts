@@ -12,11 +12,8 @@ import { runsMqtt } from './configured-topics.ts';
 
 export type UndatedRecord = Omit<RecordToWrite, 'timestamp'>;
 
-/** It need not exist any more. */
-export type AddressedTopic = Pick<Topic, 'name' | 'internal' | 'annotations'>;
-
 export interface NamedRecord {
-  readonly topic: AddressedTopic;
+  readonly topic: Topic;
   readonly record: UndatedRecord;
   readonly name: string;
 }
@@ -30,10 +27,10 @@ export interface Rerouted {
 /** The mappings of one MQTT broker. */
 export interface LateRouter {
   /** Whether the topic is or was the catch-all topic or the target of a mapping. */
-  knows(topic: AddressedTopic): boolean;
+  knows(topic: Topic): boolean;
   /** The record's MQTT name if it is appended now, or if it is stored at `place`. */
   nameOf(
-    topic: AddressedTopic,
+    topic: Topic,
     record: UndatedRecord,
     place?: { readonly shard: Shard; readonly offset: number },
   ): string | undefined;

@@ -152,8 +152,9 @@ export class BridgeDeadLetters {
     // with the bridge as its publisher, an incoming message that is retried does not go back to the other broker
     const record = toRecord(message, destination, direction === 'in' ? bridgeSessionId(ctx.instance, name) : undefined);
     const topic = ctx.storage.topic(destination.topic);
+    const source = place?.shard.topic.name ?? destination.topic;
     const history = {
-      topic: isUnreadable || isDenied || isServerOnly(message.topic) ? NO_RETRY : destination.topic,
+      topic: isUnreadable || isDenied || isServerOnly(message.topic) ? NO_RETRY : source,
       shard: (place?.shard ?? (topic && this.#router.shard({ destination, topic }, record)))?.index ?? 0,
       offset: place?.offset ?? 0,
       timestamp: message.timestamp,

@@ -2,17 +2,18 @@
 import { recordsAt } from '@robustmq/broker-common';
 import { StorageError, systemClock } from '@robustmq/core';
 import { afterEach, expect, test, vi } from 'vitest';
+import { historyOf } from '../../../common/src/queue/dead-letter.ts';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';
 import { BridgeDeadLetters } from '../../src/bridges/dead-letters.ts';
 import { toMessage } from '../../src/session/message-packets.ts';
 
 afterEach(closeWorlds);
 
-async function open() {
+async function open(mappings = []) {
   const { storage } = (await new World().host()).node;
   const source = storage.shard(await storage.createTopic('up'), 0);
   const clock = { ...systemClock, timer: (_ms, run) => systemClock.timer(1, run) };
-  const ctx = { storage, clock, instance: 'mqtt', config: { mappings: [], catchAll: 'mqtt' } };
+  const ctx = { storage, clock, instance: 'mqtt', config: { mappings, catchAll: 'mqtt' } };
   const letters = () => storage.shard(storage.topic('.bridge-dead.hub'), 0);
   return {
     letters,
@@ -47,6 +48,13 @@ test('a retained message that is offered on each connection gets no second dead 
   await start()('first', { offset: 0, retain: true });
   for (const text of ['first', 'second', 'second']) await start()(text, { retain: true });
   expect(await stored()).toEqual(['first', 'second']);
+});
+
+test('an outgoing letter names the topic that has its message, also after a mapping has moved the name', async () => {
+  const { start, letters } = await open([{ match: '#', topic: 'elsewhere' }]);
+  await start()('first', { offset: 0 });
+  const [[letter]] = await Array.fromAsync(recordsAt(letters(), [0], { clock: systemClock, gone() {} }));
+  expect(historyOf(letter)).toMatchObject({ topic: 'up', name: 'up' });
 });
 
 test('an append that failed after it was stored is not repeated', async () => {

@@ -1,4 +1,5 @@
 import {
+  configurationOf,
   createTopicFor,
   deadLetterAuthorAnnotation,
   leavesMqttName,
@@ -54,7 +55,7 @@ export interface TopicJson extends Pick<Topic, 'name' | 'id' | 'internal' | 'set
   readonly requestedMaxMessageBytes?: number;
   /** The queue or stream that holds this topic. No topic setting removes its messages. */
   readonly heldBy?: string;
-  /** Set if MQTT clients reach the topic only through a mapping. */
+  /** Set if MQTT clients cannot reach the topic until a mapping points to it. */
   readonly hasNoMqttName?: true;
 }
 
@@ -101,7 +102,9 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
         ({ internal, name }) =>
           (!internal || request.query.internal !== undefined) && mayDo(request, 'describe', { type: 'topic', name }),
       );
-      return { topics: shown.toSorted((a, b) => (a.name < b.name ? -1 : 1)).map(describeTopic) };
+      return {
+        topics: shown.toSorted((a, b) => (a.name < b.name ? -1 : 1)).map((topic) => describeTopic(context, topic)),
+      };
     },
   );
 
@@ -142,7 +145,7 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
       const topic = findTopic(context, request.params.name);
       const { skip = '0', limit = `${topic.shards}` } = request.query;
       const shards = storage.shards(topic).slice(parseCount('skip', skip)).slice(0, parseCount('limit', limit));
-      const described = { ...describeTopic(topic), shards: await Promise.all(shards.map(describeShard)) };
+      const described = { ...describeTopic(context, topic), shards: await Promise.all(shards.map(describeShard)) };
       return Object.assign(described, ...context.topicExtensions.map((extension) => extension.describe?.(topic)));
     },
   );
@@ -243,7 +246,7 @@ async function describeChanged(
       ...healthWarnings(context, before?.settings, topic.settings),
       ...(await scheduleWarnings(context, topic)),
     );
-  return { ...describeTopic(topic), ...(warnings.length > 0 && { warnings }) };
+  return { ...describeTopic(context, topic), ...(warnings.length > 0 && { warnings }) };
 }
 
 /** The node writes dead letters with the permissions of the user who set the dead-letter topic. */
@@ -273,7 +276,7 @@ export function findTopic(context: AdminContext, name: string): Topic {
   });
 }
 
-function describeTopic(topic: Topic): TopicJson {
+function describeTopic(context: AdminContext, topic: Topic): TopicJson {
   const { name, id, shards, internal, settings, origins } = topic;
   const requested = requestedMessageBytes(topic);
   const holders = [holdOn(topic), ...readerHoldsOn(topic)].flatMap((hold) => hold?.name ?? []);
@@ -286,7 +289,7 @@ function describeTopic(topic: Topic): TopicJson {
     origins,
     ...(requested !== undefined && { requestedMaxMessageBytes: requested }),
     ...(holders.length > 0 && { heldBy: holders.join(' or ') }),
-    ...(leavesMqttName(topic) && { hasNoMqttName: true }),
+    ...(leavesMqttName(topic) && !configurationOf(context.storage(), name).isMapped && { hasNoMqttName: true }),
   };
 }
 

@@ -73,14 +73,15 @@ test.for([
   expect(await late.atLeast(1)).toEqual(['later']);
 });
 
-test('a delayed message outlives the topic that its mapping has left', TIMEOUT, async () => {
+test('the delayed message of an erased topic does not return when the mapping is removed', TIMEOUT, async () => {
   const site = await start([MAPPED]);
   const device = await Peer.connect(site.port, 'device', SESSION);
   await device.subscribe('sensors/kitchen');
   await device.leave();
-  await site.send('$delayed/12/sensors/kitchen', ['later']);
+  await site.send('$delayed/10/sensors/kitchen', ['erased']);
+  expect((await site.cli('topic delete sensors --erase')).code).toBe(0);
   await site.crashInto([]);
-  expect((await site.cli('topic delete sensors')).code).toBe(0);
+  await site.send('$delayed/10/sensors/kitchen', ['later']);
   expect(await (await Peer.connect(site.port, 'device', SESSION)).atLeast(1)).toEqual(['later']);
 });
 
