@@ -343,6 +343,22 @@ test('a topic that a mapping created does not keep the name when the mapping is 
   expect([committed, node.storage.topic('mqtt')?.name]).toEqual([1, 'mqtt']);
 });
 
+test('a removed mapping leaves its topic an MQTT name only if the topic had it before', TIMEOUT, async () => {
+  const cluster = newCluster();
+  let node = await cluster.start(1, { settings: mapped('sensors') });
+  await node.storage.createTopic('sensors');
+  await node.storage.createTopic('orders');
+  await sleepOn(node, '$share/workers/sensors/#');
+  await publish(node, 'sensors/kitchen', ['before']);
+  node = await restart(cluster, node, { mappings: [{ match: 'orders/#', topic: 'orders' }] });
+  const authorize = (_, __, { name, isMqttOnly }) => name === 'orders' || (isMqttOnly?.() ?? true);
+  node = await restart(cluster, node, {}, { authorize });
+  await publish(node, 'sensors', ['after']);
+  expect((await (await Peer.connect(node.port, 'device', SESSION)).atLeast(2)).sort()).toEqual(['after', 'before']);
+  await publish(node, 'orders', ['still named']);
+  expect((await shardOf(node, 'orders').offsets()).committed).toBe(1);
+});
+
 test('a mapping is forgotten once its records are gone', TIMEOUT, async () => {
   const cluster = newCluster();
   const stored = async () => (await cluster.rows()).filter(({ key }) => key.includes('/mappings/')).length;

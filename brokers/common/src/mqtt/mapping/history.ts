@@ -7,6 +7,7 @@ import type { TopicMapping } from './mapping.ts';
 import { endsOf, isEmptyBelow, startsOf } from './period-offsets.ts';
 import { isSame, PERIOD_CODEC, PERIOD_PREFIX, type PeriodRow, type Rules, rulesOf } from './period-rows.ts';
 import { RuleSet } from './rule-set.ts';
+import { leaveUnnamed } from './unmapped-topics.ts';
 
 const INTERVAL_MS = 30_000;
 /** How long each step of a start waits for the other nodes, or for shards. */
@@ -44,6 +45,9 @@ export class MappingHistory {
     try {
       if (rows.size === 0) await history.#storeFirst();
       await history.#join(history.#own);
+      await history
+        .#leaveUnnamed()
+        .catch((err: unknown) => ctx.logger.warn({ err }, "cannot remove the MQTT name of a removed mapping's topic"));
     } catch (error) {
       await history.close();
       throw error;
@@ -125,6 +129,15 @@ export class MappingHistory {
     const starts = await startsOf(this.#ctx, this.#mapping.current, START_TIMEOUT_MS);
     await this.#rows.change(key, (row) => row && { starts, ...row });
     await this.#announce(key);
+  }
+
+  async #leaveUnnamed(): Promise<void> {
+    for (const [key, { rules, catchAll, starts, ends }] of this.#all()) {
+      // no topic is known to be older than the first period
+      const older = key === '1' ? {} : starts;
+      if (older && ends === undefined)
+        await leaveUnnamed(this.#ctx.storage, new RuleSet(rules, catchAll), older, this.#mapping.current);
+    }
   }
 
   async #announce(key: string): Promise<void> {
