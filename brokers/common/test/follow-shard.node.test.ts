@@ -46,6 +46,7 @@ describe.each(Object.entries(FOLLOWERS))('%s', (_, follow) => {
     const [{ storage }] = [await nodes.start(1), await nodes.start(2), await nodes.start(3)];
     const shard = await shardOf(storage, 't');
     await storage.moveShard(shard.topic, 0, 2);
+    await expect.poll(() => storage.ownerOf(shard.topic, 0).node, { interval: 5 }).toBe(2);
     const values = [];
     const logger = { ...silentLogger, warn: vi.fn() };
     const read = vi.spyOn(shard, 'read');
