@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the package managers that test/release/installs uses, and Node 20 and 22, into .cache/package-managers.
+# Installs the package managers that test/packaging/installs uses, and Node 20 and 22, into .cache/package-managers.
 set -euo pipefail
 
 home=$(dirname "$0")/../../.cache/package-managers

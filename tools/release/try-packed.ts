@@ -1,6 +1,6 @@
 // Tests the packed packages as outside users would: `node tools/release/try-packed.ts DIRECTORY_OF_TARBALLS [--short]
 // [VERSION...]`. For each Node version, it installs the tarballs with npm into an empty folder outside the workspace,
-// and runs the JavaScript and TypeScript programs of test/release/packed/user there.
+// and runs the JavaScript and TypeScript programs of test/packaging/packed/user there.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -100,7 +100,7 @@ function nodeOf(version: string, home: string): string {
 }
 
 function install(user: string, env: NodeJS.ProcessEnv, nodeVersion: string): void {
-  cpSync(join(ROOT, 'test/release/packed/user'), user, { recursive: true });
+  cpSync(join(ROOT, 'test/packaging/packed/user'), user, { recursive: true });
   writeFileSync(join(user, 'package.json'), '{ "private": true, "type": "module" }');
   writeFileSync(join(user, 'entries.ts'), everyEntry());
   writeFileSync(join(user, 'tsconfig.json'), JSON.stringify(TSCONFIG, undefined, 2));

@@ -32,7 +32,7 @@ const ALWAYS_IN_CI: readonly string[] = [
   'server/test/features/{bridges/retained-exchange,mirror/left-behind}',
   'server/test/protocols/amqp/{life-cycle,queue-rules}',
   // the product as a whole
-  'test/{clients/batch-cost,release/launcher,repository/suites}',
+  'test/{clients/batch-cost,packaging/launcher,repository/suites}',
 ].map((pattern) => `${pattern}.long.test.ts`);
 
 /** CI runs the files that match these patterns, except those from {@link tooSlowForCi}. */

@@ -95,7 +95,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
     needs: ['commands kcat', 'release acb6e1c88', 'kafka-python'],
     inputs: [
       ...PRODUCT,
-      'test/release/upgrade',
+      'test/packaging/upgrade',
       'brokers/mqtt/test',
       'brokers/kafka/test',
       'test/faults/chaos',
@@ -103,7 +103,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
       'test/clients/kafka-clients',
       'test/released',
     ],
-    run: `each() { for name in \${*:-${UPGRADE_SCRIPTS.join(' ')}}; do node test/release/upgrade/$name.ts || return; done; }; each`,
+    run: `each() { for name in \${*:-${UPGRADE_SCRIPTS.join(' ')}}; do node test/packaging/upgrade/$name.ts || return; done; }; each`,
   },
   helm: {
     what: 'the Helm chart on a real Kubernetes control plane, with its pods run as processes; needs root',
@@ -112,12 +112,12 @@ export const SUITES: Readonly<Record<string, Part>> = {
       ...PRODUCT,
       'docs',
       'docker',
-      'test/release/helm',
+      'test/packaging/helm',
       'test/faults/chaos',
       'server/test/support/engine-stores.ts',
     ],
     // the image's entry point runs server/dist, which may be outdated
-    run: 'tsc -b && node test/release/helm/run.ts',
+    run: 'tsc -b && node test/packaging/helm/run.ts',
   },
   'crash-cluster': {
     what: 'transactions, AMQP, RocketMQ and delayed messages on three nodes, each killed and paused',
@@ -213,7 +213,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   'table-readers': {
     what: "generated schemas, records and filters in six readers of tables and Iceberg's Java library",
     needs: ['table-readers', 'table-readers more', 'release a633bc55', 'release c070b21f'],
-    inputs: [...NODE, 'tables', 'test/clients/tables', 'test/release/upgrade', 'test/faults/chaos'],
+    inputs: [...NODE, 'tables', 'test/clients/tables', 'test/packaging/upgrade', 'test/faults/chaos'],
     run: 'vitest run --project table-readers',
   },
   'kafka-clients': {
@@ -349,8 +349,8 @@ export const SUITES: Readonly<Record<string, Part>> = {
   'raft-core': {
     what: "Raft's WebAssembly file matches its source, and etcd's own tests pass",
     needs: ['raft-core'],
-    inputs: ['meta/raft-core', 'test/release/raft-core'],
-    run: 'node test/release/raft-core/run.ts',
+    inputs: ['meta/raft-core', 'test/packaging/raft-core'],
+    run: 'node test/packaging/raft-core/run.ts',
   },
   quic: {
     what: 'MQTT over QUIC: streams, certificates, limits, restarts and quic-go',
@@ -409,13 +409,13 @@ export const SUITES: Readonly<Record<string, Part>> = {
   containers: {
     what: 'MinIO, versitygw, Azurite, HDFS, PostgreSQL, Valkey and a generated engine in containers',
     needs: ['s3-servers', 'hdfs', 'package-managers'],
-    inputs: [...PRODUCT, 'docker', 'test/release/containers', 'test/release/installs'],
+    inputs: [...PRODUCT, 'docker', 'test/packaging/containers', 'test/packaging/installs'],
     run: 'tools/install/start-docker.sh && vitest run --project containers',
   },
   examples: {
     what: 'topics work on the engines and the broker in examples/',
     needs: ['commands kcat', 'postgres', 'valkey'],
-    inputs: [...PRODUCT, 'docs', 'test/release/examples'],
+    inputs: [...PRODUCT, 'docs', 'test/packaging/examples'],
     run: 'tsc -b && vitest run --project examples',
   },
   'example-tests': {
@@ -426,7 +426,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   publishing: {
     what: 'the files of npm run release, and actionlint on every workflow; publishes nothing',
     needs: ['actionlint', 'helm'],
-    inputs: [...PRODUCT, 'docs', 'docker', '.github', 'test/release/publishing'],
+    inputs: [...PRODUCT, 'docs', 'docker', '.github', 'test/packaging/publishing'],
     run: 'vitest run --project publishing',
   },
   released: {
@@ -459,7 +459,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   installs: {
     what: 'the root package installs and runs with npm, pnpm and Yarn',
     needs: ['package-managers', 's3-servers minio', 'azurite', 'commands git'],
-    inputs: [...PRODUCT, 'docs', 'test/release/installs', 'bench'],
+    inputs: [...PRODUCT, 'docs', 'test/packaging/installs', 'bench'],
     run: 'vitest run --project installs',
   },
   packed: {

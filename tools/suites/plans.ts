@@ -106,7 +106,7 @@ export const ALL: readonly Step[] = [
       'test/clients/access',
       'test/faults/chaos',
       'test/faults/crash',
-      'test/release/packed',
+      'test/packaging/packed',
     ]),
     files: ['{test,bench}/**/*.long.test.ts'],
     except: [SUITES_TEST],
@@ -130,7 +130,7 @@ export const ALL: readonly Step[] = [
   // A quick run is enough here, because `native` runs all conformance checks on the same engines and servers.
   {
     suite: 'containers',
-    files: ['{engines/*/test,test/release}/containers/*.test.ts'],
+    files: ['{engines/*/test,test/packaging}/containers/*.test.ts'],
     minutes: 30,
     env: { ROBUST_CONFORMANCE_QUICK: 'all' },
   },

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { requireRelease } from '../../../release/upgrade/release.ts';
+import { requireRelease } from '../../../packaging/upgrade/release.ts';
 import { BIN } from '../../../support/server-process.ts';
 import { until } from '../../../support/wait.ts';
 import { registerShape } from './formats.ts';

@@ -128,7 +128,7 @@ test.each([
   await project.run('npm ci');
   const program = `node ${join(import.meta.dirname, 'user/command.mjs')} bin/robust-server`;
   expect(await project.run(program, { START_COMMAND: 'npm --silent start --' })).toBe(OK);
-  expect(await project.run('npm test -- test/release/launcher.long.test.ts')).toContain('passed');
+  expect(await project.run('npm test -- test/packaging/launcher.long.test.ts')).toContain('passed');
 });
 
 test.each([
