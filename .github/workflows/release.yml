@@ -62,7 +62,7 @@ jobs:
           path: image.tar
           if-no-files-found: error
 
-  # Uses trusted publishing. CONTRIBUTING.md says how to set it up for a new package.
+  # Uses trusted publishing. docs/releasing.md says how to set it up for a new package.
   npm:
     needs: [build, image]
     runs-on: ubuntu-24.04
