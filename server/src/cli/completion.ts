@@ -1,9 +1,8 @@
 import type { Command, Flag } from './command.ts';
+import { HELP } from './parse.ts';
 
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
 export type Shell = (typeof SHELLS)[number];
-
-const HELP: readonly [string, Flag] = ['help', { short: 'h', help: 'Show help for this command' }];
 
 /** Generates the completion script for a shell. */
 export function completion(shell: Shell, commands: readonly Command[]): string {
@@ -132,7 +131,7 @@ ${lines.join('\n')}
 }
 
 function flagsOf(command: Command): readonly (readonly [string, Flag])[] {
-  return [...Object.entries(command.flags), HELP];
+  return [...Object.entries(command.flags), ['help', HELP]];
 }
 
 /** The allowed values of an operand that is written as a list of choices, such as `bash|zsh|fish`. */

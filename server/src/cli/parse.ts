@@ -1,5 +1,8 @@
+import { type ParseArgsOptionsConfig, parseArgs } from 'node:util';
 import { didYouMean, RobustError } from '@robustmq/core/internal/cli';
 import { type Call, type Command, type Flag, Flags } from './command.ts';
+
+export const HELP: Flag = { short: 'h', help: 'Show help for this command' };
 
 export interface Parsed {
   readonly operands: readonly string[];
@@ -22,35 +25,32 @@ export function findCommand(
 
 /** @throws USAGE with a suggestion */
 export function parseArguments(command: Command, words: readonly string[]): Parsed {
+  const flags: Command['flags'] = { ...command.flags, help: HELP };
+  // strict mode would refuse a negative number as a value, and its errors make no suggestion
+  const { tokens, positionals } = parseArgs({ args: words, options: optionsOf(flags), strict: false, tokens: true });
   const given = new Map<string, string[]>();
-  const operands: string[] = [];
-  let help = false;
-  for (let i = 0; i < words.length; i++) {
-    const word = words[i] ?? '';
-    if (word === '--') {
-      operands.push(...words.slice(i + 1));
-      break;
+  for (const token of tokens) {
+    if (token.kind !== 'option') continue;
+    const { name, rawName, index, inlineValue } = token;
+    const word = words[index] ?? '';
+    const [written = ''] = word.split('=');
+    const flag = Object.hasOwn(flags, name) ? flags[name] : undefined;
+    // `-key` is a mistyped `--key`, and must not be read as `-k ey`
+    if (flag === undefined || written !== rawName) throw unknownFlag(command, written, Object.keys(flags));
+    const value = inlineValue ? word.slice(written.length + 1) : token.value;
+    if (flag.value === undefined) {
+      if (word !== written) throw usage(command, `--${name} takes no value`);
+      given.set(name, []);
+      continue;
     }
-    if (word === '--help' || word === '-h') {
-      help = true;
-    } else if (word.startsWith('-') && word !== '-') {
-      const { name, flag, inline } = findFlag(command, word);
-      if (flag.value === undefined) {
-        if (inline !== undefined) throw usage(command, `--${name} takes no value`);
-        given.set(name, []);
-        continue;
-      }
-      const value = inline ?? words[++i];
-      if (value === undefined) throw usage(command, `--${name} needs a value: --${name} ${flag.value}`);
-      const before = given.get(name);
-      if (before !== undefined && flag.repeatable !== true) throw usage(command, `--${name} is given twice`);
-      given.set(name, [...(before ?? []), value]);
-    } else {
-      operands.push(word);
-    }
+    if (value === undefined) throw usage(command, `--${name} needs a value: --${name} ${flag.value}`);
+    const before = given.get(name);
+    if (before !== undefined && flag.repeatable !== true) throw usage(command, `--${name} is given twice`);
+    given.set(name, [...(before ?? []), value]);
   }
-  if (!help) checkOperands(command, operands);
-  return { operands, flags: new Flags(given), help };
+  const help = given.delete('help');
+  if (!help) checkOperands(command, positionals);
+  return { operands: positionals, flags: new Flags(given), help };
 }
 
 export function usage(command: Command | undefined, message: string, hint?: string): RobustError {
@@ -68,15 +68,18 @@ export function integerFlag({ flags }: Call, command: Command, name: string): nu
   return Number(text);
 }
 
-function findFlag(command: Command, word: string): { name: string; flag: Flag; inline: string | undefined } {
-  const equals = word.indexOf('=');
-  const given = equals === -1 ? word : word.slice(0, equals);
-  const inline = equals === -1 ? undefined : word.slice(equals + 1);
-  for (const [name, flag] of Object.entries(command.flags))
-    if (given === `--${name}` || (flag.short !== undefined && given === `-${flag.short}`))
-      return { name, flag, inline };
-  const known = [...Object.keys(command.flags), 'help'].map((name) => `--${name}`);
-  throw usage(command, `${command.name} has no flag ${given}`, didYouMean(given, known));
+function optionsOf(flags: Command['flags']): ParseArgsOptionsConfig {
+  return Object.fromEntries(
+    Object.entries(flags).map(([name, { value, short }]) => [
+      name,
+      { type: value === undefined ? 'boolean' : 'string', ...(short !== undefined && { short }) },
+    ]),
+  );
+}
+
+function unknownFlag(command: Command, written: string, names: readonly string[]): RobustError {
+  const known = names.map((name) => `--${name}`);
+  return usage(command, `${command.name} has no flag ${written}`, didYouMean(written, known));
 }
 
 function checkOperands(command: Command, operands: readonly string[]): void {

@@ -1,0 +1,41 @@
+import { expect, it } from 'vitest';
+import { parseArguments } from '../../src/cli/parse.ts';
+
+const COMMAND = {
+  name: 'pub',
+  operands: '[VALUE]',
+  flags: { key: { short: 'k', value: 'KEY' }, header: { value: 'NAME=TEXT', repeatable: true }, json: {} },
+};
+
+it.each([
+  [['--key', 'a'], 'a'],
+  [['--key=a=b'], 'a=b'],
+  [['--key='], ''],
+  [['-k', 'a'], 'a'],
+  [['-k=a'], 'a'],
+  [['--key', '-1'], '-1'],
+  [['--key', '--json'], '--json'],
+  [['--key', '--'], '--'],
+])('%j gives the flag the value %j', (words, value) => {
+  expect(parseArguments(COMMAND, words).flags.get('key')).toBe(value);
+});
+
+it.each([
+  [['-'], '-'],
+  [['--', '--help'], '--help'],
+  [['--json', 'a'], 'a'],
+])('%j has the operand %j', (words, operand) => {
+  expect(parseArguments(COMMAND, words)).toMatchObject({ operands: [operand], help: false });
+});
+
+it('a repeatable flag keeps its values in order', () => {
+  expect(parseArguments(COMMAND, ['--header', 'a=1', '--header=b=2']).flags.all('header')).toEqual(['a=1', 'b=2']);
+});
+
+it('help is given even if the operands are wrong', () => {
+  expect(parseArguments(COMMAND, ['a', 'b', '-h']).help).toBe(true);
+});
+
+it.each(['-key', '-json', '-help', '--k', '-5', '--constructor'])('%s is refused as it was typed', (word) => {
+  expect(() => parseArguments(COMMAND, [word, 'a'])).toThrow(`pub has no flag ${word}`);
+});
