@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { rowCodec, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { Access, scramKeys } from '../src/index.ts';
@@ -141,19 +141,6 @@ describe('an imported hash', () => {
     expect(await access.login(login('nobody', 'x'))).toBeUndefined();
     expect(delays).toContain(700);
   });
-
-  test('is refused while a node runs an earlier release, which could still read the row', async () => {
-    const meta = new MemoryMeta();
-    const access = await openAccess(meta);
-    const value = rowCodec('N', 1, (json) => json).encode({ session: 's', state: 'down', features: [] });
-    await meta.commit({ id: 'older', puts: [{ key: 'node/2', value }] });
-    await expect(access.importUsers([meter])).rejects.toThrow('node 2 runs an older release');
-    expect(access.hasUser('meter')).toBe(false);
-    await meta.commit({ id: 'removed', deletes: ['node/2'] });
-    await access.importUsers([meter]);
-    const earlierCodec = rowCodec('U', 1, ({ role, keys }) => ({ role, keys }));
-    expect(earlierCodec.decode((await meta.get('user/meter')).value, '')).toEqual({ role: 'none', keys: {} });
-  });
 });
 
 describe('a rule that excludes names', () => {
@@ -177,15 +164,10 @@ describe('a rule that excludes names', () => {
     expect([...allowed, ...others].filter(mayRead)).toEqual(allowed);
   });
 
-  test('cannot deny, and is refused while a node runs an earlier release', async () => {
+  test('cannot deny', async () => {
     const meta = new MemoryMeta();
     const access = await openAccess(meta);
     await expect(access.addRule(ruleFor('*!a*', 'deny'))).rejects.toThrow('matches no topic');
-    const value = rowCodec('N', 1, (json) => json).encode({ session: 's', state: 'down', features: [] });
-    await meta.commit({ id: 'older', puts: [{ key: 'node/2', value }] });
-    await expect(access.addRule(ruleFor('*!a*'))).rejects.toThrow('node 2 runs an older release');
-    await expect(access.importRules([ruleFor('*!a*')], { validateOnly: true })).rejects.toThrow('older release');
-    await access.addRule(ruleFor('a*'));
   });
 });
 

@@ -17,7 +17,6 @@ import { Connection, type ConnectionServices } from './connection.ts';
 import { Coordinators } from './coordinator/coordinators.ts';
 import { FetchReadAhead } from './fetch/read-ahead.ts';
 import { FilteredTopics } from './filtered/filtered-topics.ts';
-import { ProtocolUse } from './groups/consumer/protocol-use.ts';
 import { TopicPatterns } from './groups/consumer/topic-patterns.ts';
 import { consumerGroups } from './groups/consumer-groups.ts';
 import { createMetrics } from './metrics.ts';
@@ -78,7 +77,6 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     turnBatch: new TurnBatch(),
     filtered,
     patterns,
-    consumerProtocol: new ProtocolUse(ctx),
     settings: config,
     clock: ctx.clock,
     random: ctx.random,

@@ -11,7 +11,6 @@ import type { FramePool, ValidationThread } from '@robustmq/core/internal';
 import type { FetchReadAhead } from './fetch/read-ahead.ts';
 import type { FilteredTopics } from './filtered/filtered-topics.ts';
 import type { GroupCoordinator } from './groups/commands.ts';
-import type { ProtocolUse } from './groups/consumer/protocol-use.ts';
 import type { TopicPatterns } from './groups/consumer/topic-patterns.ts';
 import type { KafkaMetrics } from './metrics.ts';
 import type { OutputAccount } from './output-account.ts';
@@ -38,7 +37,6 @@ export interface Services
   readonly turnBatch: TurnBatch;
   readonly filtered: FilteredTopics;
   readonly patterns: TopicPatterns;
-  readonly consumerProtocol: ProtocolUse;
   readonly settings: KafkaSettings;
   readonly metrics: KafkaMetrics;
 }

@@ -39,13 +39,11 @@ import {
   type Sender,
   waitForTurn,
 } from './publishing.ts';
-import type { CopySupport } from './session/copy-support.ts';
 import type { MqttSettings } from './settings.ts';
 
 interface BridgeOptions {
   readonly ctx: BrokerContext<MqttSettings>;
   readonly publishing: Publishing;
-  readonly copySupport: CopySupport;
   readonly router: TopicRouter;
   mayPublish(principal: Principal, name: string): boolean;
 }
@@ -108,16 +106,14 @@ function mqttEnd({ ctx, publishing, router, mayPublish }: BridgeOptions): MqttEn
 class AmqTopicPublishing implements PublishPath {
   readonly reachesAmqp = true;
   readonly #publishing: Publishing;
-  readonly #copies: CopySupport;
   readonly #bridge: Bridge;
   readonly #counts: CrossingCounters;
   readonly #senders = new WeakMap<PublishSink, AmqpSender>();
   /** One promise for each message crossing the bridge, until both sides have answered. */
   readonly #crossing = new Set<Promise<unknown>>();
 
-  constructor({ ctx, publishing, copySupport }: BridgeOptions, bridge: Bridge) {
+  constructor({ ctx, publishing }: BridgeOptions, bridge: Bridge) {
     this.#publishing = publishing;
-    this.#copies = copySupport;
     this.#bridge = bridge;
     this.#counts = new CrossingCounters(ctx, 'amqp');
   }
@@ -133,7 +129,7 @@ class AmqTopicPublishing implements PublishPath {
   }
 
   prepareWithCopies(message: Message, sender: Sender): Promise<PreparedWithCopies> {
-    return this.#track(this.#prepare(message, sender, this.#copies.isSupported));
+    return this.#track(this.#prepare(message, sender, true));
   }
 
   async prepareWill(will: Message, sender: Sender, inTransaction: boolean): Promise<PreparedWill> {

@@ -60,7 +60,6 @@ import { publishRefusal } from './publish-refusal.ts';
 import { Publishing } from './publishing.ts';
 import { Retained } from './retained.ts';
 import { RetainedAdmin } from './retained-admin.ts';
-import { CopySupport } from './session/copy-support.ts';
 import { SessionReaders } from './session/owed/session-readers.ts';
 import { SessionHost } from './session/session-host.ts';
 import type { MqttSettings } from './settings.ts';
@@ -163,12 +162,11 @@ export class MqttBroker implements Broker {
     );
     const mayPublish = (principal: Principal, name: string): boolean =>
       this.#services.authorize(principal, 'write', name);
-    const copySupport = new CopySupport(ctx);
-    const publishing = withAmqTopic({ ctx, copySupport, publishing: direct, router, mayPublish });
+    const publishing = withAmqTopic({ ctx, publishing: direct, router, mayPublish });
     const cluster = ctx.nodes && { nodes: ctx.nodes, node: ctx.node.id, broker: ctx.instance };
     const sys = sysTopics({ clock, traffic, feed: this.#feed, retained, clients: () => this.#connections.size });
     const events = new ClientEvents(ctx, sys);
-    const wills = new Wills(publishing, sys, storage, copySupport);
+    const wills = new Wills(publishing, sys, storage);
     const isDeleted = (user: string): boolean => ctx.authenticator?.isDeleted?.(user) ?? false;
     const takeovers = new TakeoverRights(ctx, mapping, (principal, operation, name, affectsOthers = false) =>
       wouldAllow(ctx.authorizer, principal, operation, {

@@ -549,7 +549,6 @@ export class Connection implements SessionPort, TransportOwner {
     } else if (sessions.isCluster) {
       this.#clean = new CleanSession({ ...own, clock });
       if (this.#ended) this.#clean.leave();
-      else if (request.will !== undefined) this.#services.wills.support.refresh();
     } else await this.#keepWill(request, principal);
     const resumed = this.opened(left);
     // before the subscriptions are restored, which looks up their backlog in the index

@@ -2,20 +2,17 @@ import type { Message } from '@robustmq/broker-common';
 import type { Principal, StorageAdapter, StorageError } from '@robustmq/core';
 import { isServerOnly } from './handlers/publish.ts';
 import type { PreparedWill, PublishPath, Sender } from './publishing.ts';
-import type { CopySupport } from './session/copy-support.ts';
 import { SysTopics } from './sys-topics.ts';
 
 /** Routes a will in the same way as a PUBLISH with the same topic name. */
 export class Wills {
   /** A stopping node publishes its clients' wills itself, because their sessions' owner may be stopping too. */
   isStopping = false;
-  readonly support: CopySupport;
   readonly #storage: StorageAdapter;
   readonly #publishing: PublishPath;
   readonly #sys: SysTopics;
 
-  constructor(publishing: PublishPath, sys: SysTopics, storage: StorageAdapter, support: CopySupport) {
-    this.support = support;
+  constructor(publishing: PublishPath, sys: SysTopics, storage: StorageAdapter) {
     this.#storage = storage;
     this.#publishing = publishing;
     this.#sys = sys;
@@ -61,7 +58,7 @@ export class Wills {
 
   /** The owner publishes the wills of an isolated node anyway, and only it can store AMQP's copies atomically. */
   #needsOwner(will: Message, principal: Principal | undefined): Promise<boolean> | boolean | undefined {
-    if (this.isStopping || !this.support.isSupported) return false;
+    if (this.isStopping) return false;
     return this.#storage.isIsolated?.() === true || (principal && this.#publishing.hasCopies?.(will, principal));
   }
 

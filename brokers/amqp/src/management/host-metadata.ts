@@ -1,6 +1,5 @@
 /** The metadata of a virtual host, in requests and in definitions. */
 import { isDeepStrictEqual } from 'node:util';
-import { AmqpError } from '../errors.ts';
 import { QUEUE_TYPES } from '../queue/rules.ts';
 import type { HostMetadata } from '../topology/entries.ts';
 import { badRequest, type Call } from './call.ts';
@@ -41,17 +40,8 @@ function parseProtection(value: unknown): HostMetadata {
   throw badRequest(`${PROTECTED} must be true or false`);
 }
 
-export async function changeHostMetadata(call: Call, name: string, changes: HostMetadata, skip: Skip): Promise<void> {
+export async function changeHostMetadata(call: Call, name: string, changes: HostMetadata): Promise<void> {
   const { topology } = call;
-  const { defaultQueueType = 'classic', ...others } = changes;
-  try {
-    if (defaultQueueType !== 'classic') await topology.requireFeature('amqp-default-queue-type');
-  } catch (error) {
-    if (!(error instanceof AmqpError)) throw error;
-    // the older node accepts this request, so it must not fail here
-    skip(`default_queue_type is not set: ${error.message}`);
-    return await changeHostMetadata(call, name, others, skip);
-  }
   // another node may just have changed what is compared here
   await topology.catchUp();
   const current = topology.hostMetadata(name);
@@ -72,5 +62,5 @@ export async function importHostMetadata(call: Call, name: string, item: Json, s
     if (isDeepStrictEqual(merged[field], DEFAULTS[field])) merged[field] = value;
     else if ((field in nested || field in item) && !isDeepStrictEqual(merged[field], value))
       skip(`the vhost already has another value for ${field}; change it with PUT`);
-  await changeHostMetadata(call, name, parseHostMetadata(merged, skip), skip);
+  await changeHostMetadata(call, name, parseHostMetadata(merged, skip));
 }

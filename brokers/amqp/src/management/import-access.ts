@@ -9,11 +9,10 @@ import { type Json, parseName } from './json.ts';
 import { replacing } from './not-replaced.ts';
 import type { Overwritten } from './overwritten.ts';
 import { Permissions, restrictedRights } from './permission-changes.ts';
-import { RIGHTS, type Right } from './permission-rules.ts';
+import { RIGHTS } from './permission-rules.ts';
 import { parsePattern, parsePermission, parseTopicPermission } from './permissions.ts';
 import { parseUser, putUser } from './users.ts';
 
-const UNTIL_UPGRADED = 'while a node runs an older release';
 /** The empty pattern would still match the empty routing key. */
 const NO_ROUTING_KEY = '[^\\s\\S]';
 
@@ -124,15 +123,6 @@ export async function importTopicPermission(
   const rules = restricted.map(
     (operation): AccessRule => ({ effect: 'deny', user, host: '*', operation, resource: 'topic', name }),
   );
-  if (restricted.length > 0 && !(await permissions.arePatternsSupported())) {
-    if ((await permissions.accounts.find(user))?.role === 'admin')
-      throw badRequest(`an administrator cannot be restricted ${UNTIL_UPGRADED}`);
-    await permissions.translated.addRules(rules);
-    for (const rule of rules) call.changed(`import the rule ${JSON.stringify(rule)}`);
-    throw badRequest(
-      `routing keys cannot be restricted ${UNTIL_UPGRADED}. Until you delete its deny rules, the user may not ${restricted.join(' or ')} ${name}`,
-    );
-  }
   const [row] = await permissions.list(user);
   const stored = row?.topicPermissions.find((each) => each.vhost === vhost && each.exchange === permission.exchange);
   if (stored?.write !== permission.write || stored.read !== permission.read) {
@@ -167,30 +157,22 @@ export async function importPermission(
   const { permissions, user, vhost } = await targetOf(call, item, skip);
   if (failed.has(JSON.stringify([user, vhost])))
     throw badRequest('a topic permission that restricts this permission was not imported');
-  const permission = {
-    ...parsePermission(vhost, item, (value, right) => orReport(() => parsePattern(value ?? '', right), skip) ?? ''),
-  };
-  const isTranslated = !(await permissions.arePatternsSupported());
-  const translate = (right: Right, report: Skip = () => {}): AccessRule[] | undefined =>
-    orReport(() => permissions.translated.rulesOf(user, permission, [right]), report);
-  for (const right of isTranslated ? RIGHTS : [])
-    if (translate(right, (reason) => skip(`${right}: ${reason}`)) === undefined) permission[right] = '';
+  const permission = parsePermission(
+    vhost,
+    item,
+    (value, right) => orReport(() => parsePattern(value ?? '', right), skip) ?? '',
+  );
   const stored = (await permissions.list(user))[0]?.permissions.find((each) => each.vhost === vhost);
   const isReplacing = stored !== undefined && RIGHTS.some((right) => stored[right] !== permission[right]);
   // a name without a stored user may log in with a certificate or a token, or be added later
   await replacing(isReplacing, () => permissions.set(user, permission));
   const changes = RIGHTS.map((right) => ({ user, vhost, right, from: stored?.[right] ?? '', to: permission[right] }));
   call.changed(`import the permissions ${JSON.stringify({ user, ...permission })}${overwritten.rights(changes)}`);
-  if (isTranslated)
-    skip(
-      `imported as access rules ${UNTIL_UPGRADED}. They apply in all protocols, and publishing needs write on each queue. Import again after the upgrade`,
-    );
-  else {
-    // an earlier import may have translated these patterns, or wider ones
-    const wider = await permissions.translated.overridingRules(user, vhost, permission);
-    const rules = [...RIGHTS.flatMap((right) => translate(right) ?? []), ...wider];
-    await permissions.translated.reportRemaining(rules, (reason) => skip(`imported, but ${reason}`));
-  }
+  // an earlier import may have translated these patterns, or wider ones
+  const { translated } = permissions;
+  const wider = await translated.overridingRules(user, vhost, permission);
+  const rules = [...translated.rulesOf(user, permission), ...wider];
+  await translated.reportRemaining(rules, (reason) => skip(`imported, but ${reason}`));
 }
 
 function orReport<T>(parse: () => T, report: (reason: string) => void): T | undefined {

@@ -1,6 +1,5 @@
 import { TimeBudget, type UserPermissions } from '@robustmq/broker-common/internal';
 import { isStorageError, RobustError } from '@robustmq/core';
-import { AmqpError } from '../errors.ts';
 import { unappliedExchangeArguments, unappliedQueueArguments } from '../queue/unapplied.ts';
 import { hasAmqpOnlyUser } from '../topology/amqp-only-users.ts';
 import { DEFAULT_HOST } from '../topology/catalog.ts';
@@ -84,7 +83,6 @@ export class Import {
   async run(): Promise<ImportReport> {
     const call = this.#call;
     if (this.#targetVhost === undefined) checkCallerStaysAdmin(call, this.#items('users'));
-    await this.#checkAllNodesApplyPolicies();
     await this.#addHosts();
     await this.#addPolicies();
     await this.#importSection('exchanges', async (item) => {
@@ -215,14 +213,6 @@ export class Import {
       accepted.add(policy);
     });
     for (const policy of policies) if (!accepted.has(policy)) this.#checkMayOmit(policy);
-  }
-
-  /** Otherwise every policy would be skipped, and the queues created without them. */
-  async #checkAllNodesApplyPolicies(): Promise<void> {
-    if (this.#items('policies').length === 0 && !this.#items('parameters').some(isOperatorPolicy)) return;
-    await this.#call.topology.requireFeature('amqp-policies', { validateOnly: true }).catch((error: unknown) => {
-      throw error instanceof AmqpError ? badRequest(`nothing was imported: ${error.message}`) : error;
-    });
   }
 
   /** Stops the import if, without this refused policy, the file's queues would discard their dead letters. */

@@ -109,7 +109,6 @@ async function importLimits(call: Call, target: Limited, values: unknown): Promi
 
 async function setLimit(call: Call, target: Limited, name: string, value: number | undefined): Promise<void> {
   if (!target.names.includes(name)) throw badRequest(`the limit must be ${target.names.join(' or ')}`);
-  if (value !== undefined) await call.topology.requireFeature('amqp-limits');
   await target.store(name, value);
   call.changed(value === undefined ? `clear ${name} of ${target.title}` : `set ${name} of ${target.title} to ${value}`);
 }

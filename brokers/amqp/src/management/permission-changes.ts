@@ -4,7 +4,6 @@ import {
   type PermissionsRow,
   type TopicPermission,
 } from '@robustmq/broker-common/internal';
-import { isStorageError } from '@robustmq/core';
 import { Accounts, type User } from './accounts.ts';
 import { badRequest, type Call } from './call.ts';
 import { matchesEverything } from './permission-rules.ts';
@@ -44,21 +43,11 @@ export class Permissions {
     return [...rows.values()].sort((a, b) => (a.user < b.user ? -1 : 1));
   }
 
-  /** Whether all nodes apply patterns. Until then, permissions are translated to rules. */
-  arePatternsSupported(): Promise<boolean> {
-    return this.#store.require({ validateOnly: true }).then(
-      () => true,
-      (error: unknown) => (isStorageError(error, 'NOT_SUPPORTED') ? false : Promise.reject(error)),
-    );
-  }
-
   /** @throws PRECONDITION_FAILED before any change, if the patterns would not be what decides on the user's access */
   async set(name: string, permission: HostPermission): Promise<void> {
     const { vhost } = permission;
     const user = await this.accounts.find(name);
     if (user !== undefined) await this.translated.checkOtherRules(name, vhost, permission);
-    if (!(await this.arePatternsSupported())) return this.translated.set(name, user, permission);
-    await this.#store.require();
     await this.#store.change(name, (row) => ({ permissions: withPermission(row.permissions, permission) }));
     if (user !== undefined) await this.translated.remove(user, vhost);
     await this.#undoIfDeleted(name, user, vhost);
@@ -79,13 +68,7 @@ export class Permissions {
   }
 
   async setTopic(name: string, permission: TopicPermission): Promise<void> {
-    const update = (row: Pick<PermissionsRow, 'topicPermissions'>): typeof row => ({
-      topicPermissions: withPermission(row.topicPermissions, permission),
-    });
-    if (restrictedRights(permission).length > 0 || (await this.arePatternsSupported())) {
-      await this.#call.topology.requireFeature('amqp-permissions');
-      await this.#store.change(name, update);
-    } else if ((await this.accounts.find(name)) !== undefined) await this.accounts.change(name, update);
+    await this.#store.change(name, (row) => ({ topicPermissions: withPermission(row.topicPermissions, permission) }));
   }
 
   /** Removes the topic permissions for one exchange, or for all in the vhost. @returns whether there were any */

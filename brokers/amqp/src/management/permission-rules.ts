@@ -6,7 +6,6 @@ import { DERIVED_PREFIX } from '@robustmq/broker-common/internal';
 import type { AccessRule, RuleOperation } from '@robustmq/core';
 import type { QueueStore } from '../model/stored-queue.ts';
 import { DEFAULT_HOST } from '../topology/catalog.ts';
-import { badRequest } from './call.ts';
 
 export const RIGHTS = ['configure', 'write', 'read'] as const;
 export type Right = (typeof RIGHTS)[number];
@@ -37,13 +36,11 @@ export interface Permission {
   readonly pattern: string;
 }
 
-/** @throws PRECONDITION_FAILED if the permission cannot be expressed as rules */
+/** Empty if the permission cannot be expressed as rules. */
 export function rulesFor({ user, vhost, right, pattern }: Permission, store: Topics): AccessRule[] {
-  return namesIn(pattern)
-    .flatMap(({ text, isWhole }) => (isWhole ? store.topicOf(vhost, text) : topicPrefixes(store, vhost, text)))
-    .flatMap((name) =>
-      OPERATIONS[right].map((operation) => ({ effect: 'allow', user, host: '*', operation, resource: 'topic', name })),
-    );
+  return namesGrantedBy(pattern, vhost, store).flatMap((name) =>
+    OPERATIONS[right].map((operation) => ({ effect: 'allow', user, host: '*', operation, resource: 'topic', name })),
+  );
 }
 
 /** The prefix of the topics of a vhost, except for those with a plain name in `/`. */
@@ -53,12 +50,12 @@ export function hostPrefixOf(store: Topics, vhost: string): string {
 
 /** Whether a rule allows more in the vhost than the patterns do, or denies the whole vhost a right that they give. */
 export function contradicts(rule: AccessRule, vhost: string, patterns: Patterns | undefined, store: Topics): boolean {
-  const { user, effect, operation, resource, name } = rule;
+  const { effect, operation, resource, name } = rule;
   if (resource !== 'topic' || !reachesHost(name, vhost, store)) return false;
   return RIGHTS.some((right) => {
     if (operation !== 'all' && !OPERATIONS[right].includes(operation)) return false;
     const pattern = patterns?.[right] ?? '';
-    const granted = namesGrantedBy({ user, vhost, right, pattern }, store);
+    const granted = namesGrantedBy(pattern, vhost, store);
     if (effect === 'deny') return !MATCHES_NOTHING.test(pattern) && name === `${hostPrefixOf(store, vhost)}*`;
     const covers = (each: string): boolean =>
       each === name || (each.endsWith('*') && !each.includes('*!') && name.startsWith(each.slice(0, -1)));
@@ -67,12 +64,17 @@ export function contradicts(rule: AccessRule, vhost: string, patterns: Patterns 
 }
 
 /** Empty if the pattern cannot be expressed as rules. */
-function namesGrantedBy(permission: Permission, store: Topics): string[] {
-  try {
-    return rulesFor(permission, store).map(({ name }) => name);
-  } catch {
-    return [];
-  }
+function namesGrantedBy(pattern: string, vhost: string, store: Topics): string[] {
+  const names = namesIn(pattern);
+  if (names.some(({ text, isWhole }) => !isWhole && !isTopicPrefix(text))) return [];
+  return names.flatMap(({ text, isWhole }) =>
+    isWhole ? store.topicOf(vhost, text) : topicPrefixes(store, vhost, text),
+  );
+}
+
+/** Whether the names that start with `text` map to topics with a common prefix. */
+function isTopicPrefix(text: string): boolean {
+  return /^[\w.-]{0,138}$/.test(text) && !text.includes('--');
 }
 
 function reachesHost(ruleName: string, vhost: string, store: Topics): boolean {
@@ -86,28 +88,21 @@ export function matchesEverything(pattern: string): boolean {
   return MATCHES_EVERYTHING.test(pattern);
 }
 
+/** Empty unless the whole pattern consists of names and prefixes. */
 function namesIn(pattern: string): { readonly text: string; readonly isWhole: boolean }[] {
   if (MATCHES_NOTHING.test(pattern)) return [];
   if (MATCHES_EVERYTHING.test(pattern)) return [{ text: '', isWhole: false }];
   const [, inner, end = ''] = /^\^\((?:\?:)?([^()]*)\)(\$|\.\*\$?|)$/.exec(pattern) ?? [];
   const choices = inner === undefined ? pattern.split('|') : inner.split('|').map((each) => `^${each}${end}`);
-  if (choices.length > MAX_ALTERNATIVES) throw badRequest(`a pattern may have ${MAX_ALTERNATIVES} alternatives`);
-  return choices.map((choice) => {
+  const names = choices.flatMap((choice) => {
     const [, text, tail] = NAME_OR_PREFIX_PATTERN.exec(choice) ?? [];
-    if (text === undefined)
-      throw badRequest(
-        `${pattern} cannot be expressed as names and prefixes: use a pattern such as ^orders, ^orders$ or ^(a|b.*)$, or upgrade all nodes`,
-      );
-    return { text: text.replaceAll(/\\(.)/g, '$1'), isWhole: tail === '$' };
+    return text === undefined ? [] : { text: text.replaceAll(/\\(.)/g, '$1'), isWhole: tail === '$' };
   });
+  return names.length === choices.length && names.length <= MAX_ALTERNATIVES ? names : [];
 }
 
 /** The rule names that match the topics of the queues and exchanges whose names start with `text`. */
 function topicPrefixes(store: Topics, vhost: string, text: string): string[] {
-  if (!/^[\w.-]{0,138}$/.test(text) || text.includes('--'))
-    throw badRequest(
-      `names that begin with '${text}' do not map to topics with a common prefix: use whole names, or a prefix of letters, digits, ".", "_" and single "-"`,
-    );
   const hostPrefix = hostPrefixOf(store, vhost);
   // in a derived topic name, `_` also stands for any character that a topic cannot have; such a name contains `--`
   const derived = `${hostPrefix}${text}*${text.includes('_') ? '!*--*' : ''}`;

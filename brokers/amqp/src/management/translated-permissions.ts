@@ -1,6 +1,6 @@
 /**
  * Commit a633bc55 translates each permission to access rules. Such rules keep their meaning until the permission is set
- * again or deleted. New ones are written only while a node of that release is in the cluster.
+ * again or deleted.
  */
 import type { Access } from '@robustmq/broker-common';
 import type { HostPermission, PermissionsRow } from '@robustmq/broker-common/internal';
@@ -58,34 +58,23 @@ export class TranslatedPermissions {
     }));
   }
 
-  /** @throws PRECONDITION_FAILED if a pattern cannot be expressed as rules */
-  rulesOf(user: string, permission: HostPermission | undefined, rights: readonly Right[] = RIGHTS): AccessRule[] {
-    if (permission === undefined) return [];
+  rulesOf(user: string, permission: HostPermission, rights: readonly Right[] = RIGHTS): AccessRule[] {
     const { vhost } = permission;
     return rights.flatMap((right) =>
       rulesFor({ user, vhost, right, pattern: permission[right] }, this.#call.topology.store),
     );
   }
 
-  /** @throws PRECONDITION_FAILED before any change, if rules cannot express the permission */
-  async set(name: string, user: User | undefined, permission: HostPermission): Promise<void> {
-    const { vhost } = permission;
-    const rules = this.rulesOf(name, permission);
-    if (user !== undefined) checkRoleAllows(name, user.role, permission);
-    await this.#access.importRules(rules, { validateOnly: true });
-    await (user === undefined ? this.addRules(rules) : this.#replacePermission(name, vhost, permission));
-    this.#call.managed.ctx.logger.warn(
-      { user: name, vhost },
-      'a permission was translated to access rules because a node runs an older release; set it again after the upgrade',
-    );
-  }
-
+  /** Deletes the rules before their patterns, so that a crash leaves no rule that the patterns do not account for. */
   async remove(user: User, vhost: string): Promise<void> {
-    if (permissionsIn(user, vhost).length > 0) await this.#replacePermission(user.name, vhost, undefined);
-  }
-
-  async addRules(rules: readonly AccessRule[]): Promise<void> {
-    await this.#call.pace.map(rules, (rule) => this.#access.addRule(rule), RULE_CONCURRENCY);
+    const removed = permissionsIn(user, vhost);
+    if (removed.length === 0) return;
+    await this.#deleteRules(removed.flatMap((each) => this.rulesOf(user.name, each)));
+    const isElsewhere = (each: HostPermission): boolean => each.vhost !== vhost;
+    await this.#accounts.change(user.name, ({ permissions, previous }) => ({
+      permissions: permissions.filter(isElsewhere),
+      previous: previous.filter(isElsewhere),
+    }));
   }
 
   async clearHost(vhost: string): Promise<void> {
@@ -103,34 +92,8 @@ export class TranslatedPermissions {
       this.#access.storedRules(),
       ({ effect, resource, name }) => effect === 'allow' && resource === 'topic' && name.startsWith(prefix),
     );
-    await this.#deleteRules(others, []);
+    await this.#deleteRules(others);
     for (const rule of others) this.#call.changed(`delete the rule ${JSON.stringify(rule)}`);
-  }
-
-  /**
-   * Adds the new rules before it deletes the old ones, so that what both allow is never refused. The old patterns stay
-   * in `previous` until then, so a crash leaves no rule that the stored patterns do not account for.
-   */
-  async #replacePermission(name: string, vhost: string, wanted: HostPermission | undefined): Promise<void> {
-    const isElsewhere = (each: HostPermission): boolean => each.vhost !== vhost;
-    let replaced = new Map<string, HostPermission>();
-    await this.#accounts.change(name, (account) => {
-      replaced = new Map(permissionsIn(account, vhost).map((each) => [patternsKeyOf(each), each]));
-      if (wanted !== undefined) replaced.delete(patternsKeyOf(wanted));
-      return {
-        permissions: [...account.permissions.filter(isElsewhere), ...(wanted ? [wanted] : [])],
-        previous: [...account.previous.filter(isElsewhere), ...replaced.values()],
-      };
-    });
-    await this.addRules(this.rulesOf(name, wanted));
-    // this differs from `wanted` only if another request has changed the permission at the same time
-    const current = (await this.#accounts.find(name))?.permissions.find((each) => each.vhost === vhost);
-    const candidates = [wanted, ...replaced.values()].flatMap((each) => this.rulesOf(name, each));
-    await this.#deleteRules(candidates, this.rulesOf(name, current));
-    if (replaced.size > 0)
-      await this.#accounts.change(name, ({ previous }) => ({
-        previous: previous.filter((each) => !replaced.has(patternsKeyOf(each))),
-      }));
   }
 
   /** Rules without patterns may have been written by hand, so they are named and not deleted. */
@@ -172,20 +135,14 @@ export class TranslatedPermissions {
       );
   }
 
-  async #deleteRules(rules: readonly AccessRule[], except: readonly AccessRule[]): Promise<void> {
-    const kept = new Set(except.map(keyOf));
-    const unwanted = rules.filter((rule) => !kept.has(keyOf(rule)));
-    await this.#call.pace.map(unwanted, (rule) => this.#access.deleteRule(rule), RULE_CONCURRENCY);
+  async #deleteRules(rules: readonly AccessRule[]): Promise<void> {
+    await this.#call.pace.map(rules, (rule) => this.#access.deleteRule(rule), RULE_CONCURRENCY);
   }
 }
 
 /** The current and previous permissions in a vhost. */
 export function permissionsIn({ permissions, previous }: Account, vhost: string): HostPermission[] {
   return [...previous, ...permissions].filter((each) => each.vhost === vhost);
-}
-
-function patternsKeyOf({ vhost, configure, write, read }: HostPermission): string {
-  return JSON.stringify([vhost, configure, write, read]);
 }
 
 /** A role grants its rights on all topics, so patterns could not restrict the user. */

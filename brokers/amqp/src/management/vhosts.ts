@@ -27,7 +27,7 @@ export const vhostEndpoints: readonly Endpoint[] = [
     const metadata = parseHostMetadata(body, warn);
     if (String(body.tracing) === 'true') report('tracing');
     const isNew = await call.addHost(name);
-    await changeHostMetadata(call, name, metadata, warn);
+    await changeHostMetadata(call, name, metadata);
     return createdOrNoContent(isNew);
   }),
   endpoint(

@@ -110,13 +110,6 @@ export interface LimitEntry {
   readonly value: number;
 }
 
-/** The node feature that a release needs to understand the entry. Undefined if all releases do. */
-export function featureOf(entry: Entry): string | undefined {
-  if (entry.kind === 'limit') return 'amqp-limits';
-  if (entry.kind === 'policy') return 'amqp-policies';
-  return 'routing' in entry && entry.routing === CONSISTENT_HASH ? 'amqp-consistent-hash' : undefined;
-}
-
 /** The key of an entry. Names are hashed, because two 255-byte names do not fit in a Meta key. */
 export function keyOf(kind: 'vhost' | 'exchange' | 'queue' | 'limit', vhost: string, name = ''): string {
   return `${kind}/${digestOf([vhost, name])}`;

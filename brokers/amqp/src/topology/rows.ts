@@ -10,7 +10,7 @@ import {
   StorageError,
 } from '@robustmq/core';
 import { HeadRow, settlesWithin } from '@robustmq/core/internal';
-import { type Entry, featureOf, type TtlHistoryEntry } from './entries.ts';
+import { CONSISTENT_HASH, type Entry, type TtlHistoryEntry } from './entries.ts';
 
 export interface Change {
   /** Keys of rows that must still be as this node knows them: at the same revision, or absent. */
@@ -159,7 +159,9 @@ export class TopologyRows {
 
 function rowOf(entry: Entry): Row {
   if (entry.kind === 'ttl-history') return { kind: 'head', ttlHistory: entry };
-  return featureOf(entry) === undefined ? entry : { kind: 'head', entry };
+  const isWrapped =
+    entry.kind === 'limit' || entry.kind === 'policy' || ('routing' in entry && entry.routing === CONSISTENT_HASH);
+  return isWrapped ? { kind: 'head', entry } : entry;
 }
 
 function entryOf(row: Row | undefined): Entry | undefined {

@@ -1,6 +1,5 @@
 import { Access } from '@robustmq/broker-common';
 import { holdsEarlyDeadLetters, mayReadAndWrite } from '@robustmq/broker-common/internal';
-import { isStorageError } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import type { TopicChoice } from '../model/stored-queue.ts';
 import { restoredStarts } from '../queue/topic-claim.ts';
@@ -23,7 +22,6 @@ export async function chooseTopic(
   queue: string,
   imported?: ImportedQueue,
 ): Promise<TopicChoice> {
-  const { storage, logger } = client.ctx;
   const { store } = client.topology;
   const usual = store.topicOf(client.vhost, queue);
   if (usual !== queue && isDeniedEarlyLetters(client, usual)) throw client.refusal('queue', queue);
@@ -32,15 +30,6 @@ export async function chooseTopic(
   if (store.isForeignTopic(separateTopic) && !(isRestored(client, separateTopic) && mayUse(client, separateTopic)))
     throw client.refusal('queue', queue);
   if (isDeniedEarlyLetters(client, separateTopic)) throw client.refusal('queue', queue);
-  try {
-    await storage.requireFeature?.('amqp-separate-topics');
-  } catch (err) {
-    if (!isStorageError(err, 'NOT_SUPPORTED')) throw err;
-    if (store.isForeignTopic(usual)) throw client.refusal('queue', queue);
-    // a refusal would stop applications during a rolling upgrade
-    logger.warn({ err, queue }, 'an AMQP queue shares its topic with other protocols, because a node is not upgraded');
-    return {};
-  }
   return { separateTopic };
 }
 

@@ -1,7 +1,6 @@
 import type { StoredPrincipal } from '@robustmq/broker-common/internal';
-import { type BrokerContext, isStorageError, type Meta, Pace, type Topic } from '@robustmq/core';
+import { type BrokerContext, type Meta, Pace, type Topic } from '@robustmq/core';
 import { holdOn, Loop, tableSettingsOf } from '@robustmq/core/internal';
-import { AmqpError } from '../errors.ts';
 import type { FieldTable } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore, TopicChoice } from '../model/stored-queue.ts';
@@ -20,7 +19,6 @@ import {
   type BindingEntry,
   bindingKeyOf,
   type Entry,
-  featureOf,
   type HostMetadata,
   isInMemory,
   keyOf,
@@ -216,15 +214,7 @@ export class Topology {
     await deleteContents();
   }
 
-  /** @throws PRECONDITION_FAILED if a node's release lacks the feature */
-  async requireFeature(feature: string, options?: { readonly validateOnly: true }): Promise<void> {
-    await this.#ctx.storage.requireFeature?.(feature, options).catch((error: unknown) => {
-      if (!isStorageError(error, 'NOT_SUPPORTED')) throw error;
-      throw new AmqpError('PRECONDITION_FAILED', `${error.message}. ${error.hint}`);
-    });
-  }
-
-  /** Sets or clears a limit. The caller requires the feature first. */
+  /** Sets or clears a limit. */
   async setHostLimit(vhost: string, name: string, value: number | undefined): Promise<void> {
     const key = keyOf('limit', vhost, name);
     if (value === undefined) return void (await this.#commit({ deletes: [key] }));
@@ -243,8 +233,7 @@ export class Topology {
       checkLimits(this.catalog, entry.definition);
       policiesOf(host, entry).checkLimits(entry);
     };
-    check(); // a refused policy must not record the feature
-    await this.requireFeature('amqp-policies');
+    check(); // before the change reaches any queue
     await this.#changePolicy(entry, entry, async () => {
       do check();
       while (!(await this.#commit({ unchanged: hostKeys(vhost), puts: [[policyKeyOf(entry), entry]] })));
@@ -279,11 +268,7 @@ export class Topology {
         internal,
         ...tables,
       };
-      const feature = featureOf(entry);
-      if (feature !== undefined) await this.requireFeature(feature);
-      // another client may have declared it meanwhile
-      if (this.catalog.host(vhost)?.exchanges.has(name) === false)
-        await this.#commit({ unchanged: [key, ...hostKeys(vhost)], puts: [[key, entry]] });
+      await this.#commit({ unchanged: [key, ...hostKeys(vhost)], puts: [[key, entry]] });
     }
   }
 

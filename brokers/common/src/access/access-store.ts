@@ -9,7 +9,7 @@ import {
   type ScramKeys,
   type ScramMechanism,
 } from '@robustmq/core';
-import { type Feature, requireFeature, servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal';
 import type { AccessOptions, AccessSettings } from './access-options.ts';
 import { adminNeeded, isWorkingAdmin, otherAdmin } from './admin-guard.ts';
 import { AmqpPermissions } from './amqp/permission-store.ts';
@@ -33,7 +33,7 @@ import {
   type UserRow,
   userCodec,
 } from './rows.ts';
-import { hasExclusion, type Rule, RuleBook } from './rules.ts';
+import { type Rule, RuleBook } from './rules.ts';
 import { isUnexpandedPassword, UNEXPANDED_PASSWORD } from './unexpanded-password.ts';
 import {
   type ImportedUser,
@@ -287,7 +287,6 @@ export class AccessStore {
     if (newHash) {
       const problem = passwordHashProblem(newHash);
       if (problem !== undefined) throw new RobustError('USER_INVALID', problem);
-      await this.#require('password-hashes');
     }
     const keys = password !== undefined && (await keysOfPassword(password, this.#users?.get(name)?.keys));
     // setting the same password again keeps the imported hash, and so disconnects nobody
@@ -336,7 +335,6 @@ export class AccessStore {
   async importUsers(users: readonly ImportedUser[], options: ImportOptions): Promise<UserImportResult[]> {
     const rows = this.#requireOpen(this.#users);
     if (this.awaitsFirstAdmin) throw adminNeeded();
-    if (users.some(({ passwordHash }) => passwordHash !== undefined)) await this.#require('password-hashes', options);
     const results: UserImportResult[] = [];
     const puts = new Map<string, FollowedRow<UserRow>>();
     const seen = new Set<string>();
@@ -387,15 +385,12 @@ export class AccessStore {
   async addRule(rule: Rule): Promise<void> {
     checkRule(rule);
     if (this.awaitsFirstAdmin) throw adminNeeded();
-    if (rule.mqttOnly === true) await this.#require('mqtt-only-rules');
-    if (hasExclusion(rule)) await this.#require('rule-exclusions');
     await this.#requireOpen(this.#rules).change(ruleKey(rule), () => rule);
   }
 
   async importRules(rules: readonly Rule[], { validateOnly, narrow }: ImportOptions): Promise<Rule[]> {
     for (const rule of rules) checkRule(rule);
     if (rules.length > 0 && this.awaitsFirstAdmin) throw adminNeeded();
-    if (rules.some(hasExclusion)) await this.#require('rule-exclusions', { validateOnly });
     const rows = this.#requireOpen(this.#rules);
     const puts = new Map<string, FollowedRow<Rule>>();
     for (const row of rules) {
@@ -404,7 +399,6 @@ export class AccessStore {
       if (stored === undefined || (narrow === true && row.mqttOnly === true && stored.mqttOnly !== true))
         puts.set(key, { row, revision: rows.revisionOf(key) });
     }
-    if ([...puts.values()].some(({ row }) => row.mqttOnly)) await this.#require('mqtt-only-rules', { validateOnly });
     if (validateOnly !== true) for (const key of await rows.putMany(puts)) puts.delete(key);
     return [...puts.values()].map(({ row }) => row);
   }
@@ -445,10 +439,6 @@ export class AccessStore {
     if (this.#settings.anonymous === 'admin' || isWorkingAdmin(after)) return undefined;
     if (after !== undefined && this.awaitsFirstAdmin) throw adminNeeded();
     return isWorkingAdmin(before) ? otherAdmin(this.#requireOpen(this.#users).entries(), name) : undefined;
-  }
-
-  #require(feature: Feature, options?: Parameters<typeof requireFeature>[2]): Promise<void> {
-    return requireFeature({ meta: this.#requireOpen(this.#meta), random: this.#options.random }, feature, options);
   }
 
   #noteHash(hash: PasswordHash | undefined): void {

@@ -10,7 +10,7 @@ export interface Reader {
 /**
  * Holds these topics for a reader, and releases all others. `floors` has the first needed offset of each shard, by
  * topic id.
- * @throws NOT_SUPPORTED, META_UNAVAILABLE, after it has tried every topic
+ * @throws META_UNAVAILABLE, after it has tried every topic
  */
 export async function setReaderHolds(
   storage: StorageAdapter,
@@ -25,7 +25,6 @@ export async function setReaderHolds(
     const stored = annotations?.[key] ?? null;
     if (wanted === stored || storage.topicById(id) === undefined) continue;
     try {
-      if (stored === null) await storage.requireFeature?.('reader-holds');
       await storage.alterTopic(name, { annotations: { [key]: wanted } });
     } catch (error) {
       errors.push(error);

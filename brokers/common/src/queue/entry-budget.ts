@@ -8,19 +8,14 @@ export class EntryBudget {
   /** The shards of `__queues` that this node serves. */
   readonly states: Set<QueueState> = new Set();
   readonly #limit: number;
-  readonly #isAllowed: () => boolean;
 
-  /** `isAllowed` is asked only when a window needs the budget. */
-  constructor(isAllowed: () => boolean, limit: number = MAX_SHARED_ENTRIES) {
-    this.#isAllowed = isAllowed;
+  constructor(limit: number = MAX_SHARED_ENTRIES) {
     this.#limit = limit;
   }
 
   /** The entries that a window can add now. A queue can use half of what the others leave, so it never takes all. */
   roomIn({ queue, size }: QueueWindow): number {
     if (size < WINDOW_SIZE) return WINDOW_SIZE - size;
-    // a larger window was allowed under an earlier owner
-    if (!this.#isAllowed() && size === WINDOW_SIZE) return 0;
     let left = this.#limit;
     let own = 0;
     for (const { large } of this.states)

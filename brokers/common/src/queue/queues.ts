@@ -22,7 +22,6 @@ import { deadLetterTopicOf } from './dead-letter.ts';
 import { DeadLetters, type DeadLettersOptions } from './dead-letters.ts';
 import { DispatchedQueue } from './dispatched.ts';
 import { EntryBudget } from './entry-budget.ts';
-import { LargeQueueUse } from './large-queue-use.ts';
 import { LetterClaims } from './letter-claims.ts';
 import { cleanUpLetterTopics } from './letter-topic.ts';
 import { LinkedOffsets } from './linked-offsets.ts';
@@ -119,10 +118,9 @@ export class Queues {
     const readers = servicesOf(options.storage).get(Readers);
     readers?.register('queue', queueClaims(sources));
     readers?.register('dead-letter', this.#letterClaims);
-    const largeQueues = new LargeQueueUse(options);
     const machine = queueMachine({
       host: { answered: (dying) => void this.deadLetters.write(dying), failed() {} },
-      budget: new EntryBudget(() => largeQueues.note()),
+      budget: new EntryBudget(),
       shardAt: (source) => this.shardAt(source),
     });
     this.#host = new StateHost<QueueCommand>('__queues', machine, options);
@@ -243,7 +241,6 @@ export class Queues {
   /** Creates the queue if it does not exist. @throws QUEUES_TOO_MANY */
   async alter(name: string, changes: QueueChanges): Promise<QueueSettings> {
     checkQueueChanges(changes);
-    if (changes.hold === true) await this.#options.storage.requireFeature?.('reader-holds');
     const answer = await this.#ask(queueId(name), 'alter', { changes });
     if (answer === 'full') throw tooManyQueues();
     if (changes.hold !== undefined) await this.holds.update(queueId(name));

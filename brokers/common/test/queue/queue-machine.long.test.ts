@@ -16,7 +16,7 @@ class MachineDriver {
   readonly machine;
   state;
 
-  constructor(budget = new EntryBudget(() => true)) {
+  constructor(budget = new EntryBudget()) {
     this.machine = queueMachine({ budget, host: { answered: (told) => this.dying.push(told) }, shardAt: () => ({}) });
     this.state = this.machine.create();
     this.machine.loaded(this.state);
@@ -193,7 +193,7 @@ test('20,000 messages behind a waiting one keep their order, and hold back no ot
 });
 
 test("a node's queues share one budget, which a discarded shard leaves", () => {
-  const budget = new EntryBudget(() => true, 8000);
+  const budget = new EntryBudget(8000);
   const [first, second] = [startedDriver(budget), startedDriver(budget)];
   const fill = (run) => Array.from({ length: 12 }, () => takeMore(run, 700)).flat().length;
   expect([fill(first), fill(second)]).toEqual([WINDOW_SIZE + 4000, WINDOW_SIZE + 2000]);

@@ -18,7 +18,6 @@ import { Connection, type ConnectionPort, type ConnectionServices } from '../../
 import { Coordinators } from '../../src/coordinator/coordinators.ts';
 import { FetchReadAhead } from '../../src/fetch/read-ahead.ts';
 import { FilteredTopics } from '../../src/filtered/filtered-topics.ts';
-import { ProtocolUse } from '../../src/groups/consumer/protocol-use.ts';
 import { TopicPatterns } from '../../src/groups/consumer/topic-patterns.ts';
 import { createMetrics } from '../../src/metrics.ts';
 import { OutputAccount } from '../../src/output-account.ts';
@@ -96,7 +95,6 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       turnBatch: new TurnBatch(),
       filtered: new FilteredTopics(this.storage),
       patterns: new TopicPatterns(this.storage, this.clock, logger),
-      consumerProtocol: new ProtocolUse({ storage: this.storage, clock: this.clock }),
       settings,
       clock: this.clock,
       random: systemRandom,

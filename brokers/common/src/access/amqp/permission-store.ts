@@ -1,5 +1,5 @@
 import { FollowedRows, type FollowedRowsOptions, RobustError, type RowCodec, rowCodec } from '@robustmq/core';
-import { KeyedLock, requireFeature, rowsOf, servicesOf } from '@robustmq/core/internal';
+import { KeyedLock, rowsOf, servicesOf } from '@robustmq/core/internal';
 import { checkRuleUser } from '../check-rule.ts';
 import { digestOf } from '../rows.ts';
 import type { AmqpResource, AmqpTarget } from './resource.ts';
@@ -66,11 +66,6 @@ export class AmqpPermissions {
 
   async *readAll(): AsyncGenerator<PermissionsRow> {
     for await (const { key, value } of rowsOf(this.#opened.meta, PREFIX)) yield codec.decode(value, key);
-  }
-
-  /** Call this before a change that adds a permission. @throws NOT_SUPPORTED if a node would ignore it */
-  require(options?: { readonly validateOnly: true }): Promise<void> {
-    return requireFeature(this.#opened, 'amqp-permissions', options);
   }
 
   /** `update` is called again after a concurrent change. @throws USER_INVALID, RULE_INVALID */

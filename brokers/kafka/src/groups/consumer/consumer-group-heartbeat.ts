@@ -46,8 +46,6 @@ async function heartbeat(request: Request, context: RequestContext): Promise<Acc
   if (isFailure(group)) return group;
   const refusal = validate(request) ?? validateTopics(request, context);
   if (refusal !== undefined) return refusal;
-  const unsupported = await context.services.consumerProtocol.note(request.memberEpoch === JOIN_EPOCH);
-  if (unsupported !== undefined) return failure('UNSUPPORTED_VERSION', unsupported);
   const command = commandOf(group.id, request, context);
   const run = (more: Pick<ConsumerHeartbeatCommand, 'matches'>) =>
     callGroup<ConsumerHeartbeatAnswer>(context, group.id, (to) => ({ ...command, ...more, user: group.user, to }));
