@@ -100,42 +100,6 @@ export { Publisher, type PublisherOptions } from './log/publisher.ts';
 export { recordsAt } from './log/records-at.ts';
 export { batchesIn, openBatch, recordOf } from './log/records-in.ts';
 export { TailReader } from './log/tail-reader.ts';
-export type {
-  CatchUpCursor,
-  /** @deprecated Use `CatchUpCursor`. */
-  CatchUpCursor as Behind,
-} from './mqtt/fanout/catch-up-cursor.ts';
-export { ClusterGroups, type ClusterGroupsOptions } from './mqtt/fanout/cluster-groups.ts';
-export type { FeedRecord } from './mqtt/fanout/feed-reader.ts';
-export { type DeliverySink, Inbox } from './mqtt/fanout/inbox.ts';
-export { LiveFeed } from './mqtt/fanout/live-feed.ts';
-export type { LiveFeedOptions } from './mqtt/fanout/live-feed-options.ts';
-export {
-  type GroupMember,
-  type GroupMembership,
-  /** @deprecated Use `GroupMembership`. */
-  type GroupMembership as GroupSeat,
-  type ShardOffset,
-  /** @deprecated Use `ShardOffset`. */
-  type ShardOffset as Place,
-  type SharedDelivery,
-  SharedGroup,
-} from './mqtt/fanout/shared-group.ts';
-export {
-  /** @deprecated */
-  groupId,
-  SharedGroups,
-} from './mqtt/fanout/shared-groups.ts';
-export type { HistoryStart } from './mqtt/fanout/subscription.ts';
-export {
-  type Delivery,
-  Match,
-  /** @deprecated */
-  NO_FIELDS,
-  type Subscription,
-  /** @deprecated */
-  subscriptionWants as wants,
-} from './mqtt/fanout/subscription.ts';
 export { TopicMapping } from './mqtt/mapping/mapping.ts';
 export { type Route, TopicRouter } from './mqtt/mapping/router.ts';
 export type { Destination, MappingRule, NamedTopic } from './mqtt/mapping/rule-set.ts';
@@ -178,8 +142,6 @@ export {
   /** @deprecated */
   StringCache as KnownTexts,
 } from './mqtt/message/string-cache.ts';
-export { RetainedMessages, type RetainedMessagesOptions } from './mqtt/retained/retained-messages.ts';
-export type { RetainedMessage } from './mqtt/retained/retained-records.ts';
 export {
   /** @deprecated */
   expiryWarnings,

@@ -21,6 +21,7 @@ export { compileNamePattern, type NamePattern, patternFor } from './access/name-
 export { PasswordChecks } from './access/password-checks.ts';
 export { HASH_ALGORITHMS } from './access/password-hash.ts';
 export { PasswordRevocations } from './access/password-revocations.ts';
+export { digestOf } from './access/rows.ts';
 export { allowsTopicName, deniesTopic, hasExclusion, reachesNamedTopic } from './access/rules.ts';
 export { keysOfSalted, scramProof } from './access/scram.ts';
 export { SecretKeys } from './access/secret-keys.ts';
@@ -34,14 +35,20 @@ export { DELAY_HEADERS, type IntakeRequest, parseIntakeRequest, parseIsoTime } f
 export { FirstKeys } from './first-keys.ts';
 export { EMPTY_MAP, EMPTY_SET, type LazyMap, type LazySet, withEntry, withMember } from './lazy-collections.ts';
 export { appendWhenReady } from './log/append-when-ready.ts';
+export { startOfEpoch } from './log/epoch-start.ts';
 export { countHidden, findHidden, type HiddenOffsets } from './log/hidden-offsets.ts';
+export { keyToName } from './log/key-index.ts';
 export { OMISSIONS, OmissionWatch, type OnOmitted, omissionsIn } from './log/omissions.ts';
-export { readHeaderAt, readSkippingTrimmed } from './log/read-shard.ts';
+export { offsetAfterTrim, readHeaderAt, readSkippingTrimmed } from './log/read-shard.ts';
 export { type Reader, setReaderHolds } from './log/reader-hold.ts';
-export { deliveredRecordOf, RecordReader } from './log/records-in.ts';
+export { deliveredRecordOf, RecordReader, sliceEnd } from './log/records-in.ts';
 export { shardKey } from './log/shard-key.ts';
-export { type Candidates, MAX_CANDIDATES, type Query } from './log-index/candidates.ts';
+export { maxRecordBytes, smallBatches } from './log/small-batches.ts';
+export type { TailStart } from './log/tail-reader.ts';
+export { type Candidates, MAX_CANDIDATES, type Query, unindexed } from './log-index/candidates.ts';
 export { LogIndex } from './log-index/log-index.ts';
+export { countBelow } from './log-index/run-store.ts';
+export { hasShapes, type Shapes } from './log-index/shapes.ts';
 export {
   type AmqpSender,
   Bridge,
@@ -51,17 +58,12 @@ export {
   type QueueAnswers,
   type QueueCopies,
 } from './mqtt/bridge.ts';
-export { GroupClaims } from './mqtt/fanout/group-claims.ts';
-export { GroupProgressStore } from './mqtt/fanout/group-progress.ts';
-export { holdFilters, indexedFeed } from './mqtt/fanout/indexed-feed.ts';
-export { OffsetRanges } from './mqtt/fanout/offset-ranges.ts';
-export { type StartEpochs, subscriptionWants } from './mqtt/fanout/subscription.ts';
-export { lateRouter } from './mqtt/late-router.ts';
 export { MappingHistory } from './mqtt/mapping/history.ts';
-export { hasMqttName } from './mqtt/mapping/rule-set.ts';
+export { hasMqttName, type Naming, RuleSet } from './mqtt/mapping/rule-set.ts';
+export { withExpiry } from './mqtt/message/message.ts';
+export { fromHeaders, toHeaders } from './mqtt/message/properties-to-headers.ts';
+export { fromRecord, type RecordAsMessage } from './mqtt/message/record.ts';
 export { StringCache } from './mqtt/message/string-cache.ts';
-export { DEFAULT_NAME_INDEX_BYTES } from './mqtt/name-index/name-index.ts';
-export { isEnrolled } from './mqtt/retained/enrolled-topics.ts';
 export { certificatesExpireAt } from './net/certificate-expiry.ts';
 export { ChunkBuffer } from './net/chunk-buffer.ts';
 export { ClientSocket } from './net/client-socket.ts';
@@ -95,7 +97,7 @@ export { checkQueueChanges } from './queue/settings.ts';
 export { newQueueCounters, type QueueCounters } from './queue/totals.ts';
 export { type BacklogCount, WINDOW_SIZE } from './queue/window.ts';
 export { capMessageBytes, requestedMessageBytes } from './requested-message-limit.ts';
-export { retryUntil } from './retry-until.ts';
+export { retryUntil, ShardOutage } from './retry-until.ts';
 export { frameOf } from './schemas/framing.ts';
 export type { ImportedVersion } from './schemas/import.ts';
 export { type InternalCatalog, type InternalRegistry, internalRegistry } from './schemas/internals.ts';
@@ -120,7 +122,7 @@ export {
 export { autoCreateTopic, createTopicFor, reportAutoCreated, type TopicRequest } from './topics/create-topic.ts';
 export { followTopics } from './topics/follow-topics.ts';
 export { intakeRefusal } from './topics/intake-topic.ts';
-export { addLateRouter } from './topics/late-appends.ts';
+export { addLateRouter, type LateRouter, type UndatedRecord } from './topics/late-appends.ts';
 export { mayNameTopic, swapSeparators } from './topics/mqtt-names.ts';
 export {
   BRIDGE_DEAD_LETTER_PREFIX,
@@ -129,7 +131,9 @@ export {
   MAX_SEPARATE_NAME_LENGTH,
   mayReadAndWrite,
   NO_MQTT_NAME,
+  RETAINED_ANNOTATION,
 } from './topics/name-claims.ts';
+export { murmur2 } from './topics/partitioner.ts';
 export { MAX_PRIORITY_ANNOTATION, priorityShardOf } from './topics/priority-shard.ts';
 export {
   CREATED_FOR_ANNOTATION,

@@ -1,14 +1,11 @@
 import type { Duplex } from 'node:stream';
 import {
-  ClusterGroups,
   DeadlineSweep,
-  type LiveFeed,
   type OpenListener,
   openListeners,
   type Peer,
   Publisher,
   Queues,
-  SharedGroups,
   TopicMapping,
   TopicRouter,
 } from '@robustmq/broker-common';
@@ -18,11 +15,7 @@ import {
   CatchAllNames,
   ConnectionGate,
   ConnectionSet,
-  GroupClaims,
-  GroupProgressStore,
   identify,
-  indexedFeed,
-  lateRouter,
   MappingHistory,
   reserveTopics,
   TickBudget,
@@ -53,6 +46,12 @@ import { Connection, type ConnectionServices } from './connection.ts';
 import { targetName } from './delayed.ts';
 import { ClientEvents } from './events/client-events.ts';
 import { matchesEvents } from './events/event.ts';
+import { ClusterGroups } from './fanout/cluster-groups.ts';
+import { GroupClaims } from './fanout/group-claims.ts';
+import { GroupProgressStore } from './fanout/group-progress.ts';
+import { LiveFeed } from './fanout/live-feed.ts';
+import { SharedGroups } from './fanout/shared-groups.ts';
+import { lateRouter } from './late-router.ts';
 import { NameRights } from './name-rights.ts';
 import { userOfName } from './name-users.ts';
 import { PublishLimit } from './publish-limit.ts';
@@ -110,7 +109,8 @@ export class MqttBroker implements Broker {
     this.#retained = retained;
     this.#bridges = new Bridges(ctx);
     this.#sweep = new DeadlineSweep(clock);
-    this.#feed = indexedFeed(ctx, {
+    this.#feed = new LiveFeed({
+      broker: ctx,
       protocol: PROTOCOL,
       storage,
       mapping,

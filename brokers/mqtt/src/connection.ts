@@ -1,8 +1,8 @@
 /** One MQTT client. It forwards its session's requests to the rest of the broker: login, publishing and subscribing. */
 
 import type { Duplex } from 'node:stream';
-import type { ClientLog, GroupMembership, Message, Peer, ShardOffset } from '@robustmq/broker-common';
-import { holdFilters, loginFrom, storedPrincipal } from '@robustmq/broker-common/internal';
+import type { ClientLog, Message, Peer } from '@robustmq/broker-common';
+import { loginFrom, storedPrincipal } from '@robustmq/broker-common/internal';
 import {
   type ConnectedClient,
   isStorageError,
@@ -20,6 +20,7 @@ import { REASON } from './codec/reason-codes.ts';
 import { isDelayedName } from './delayed.ts';
 import { ConnectRefused, MqttError } from './errors.ts';
 import { disconnectReason, type EventSource } from './events/event.ts';
+import type { GroupMembership, ShardOffset } from './fanout/shared-group.ts';
 import { onOpened } from './handlers/connect.ts';
 import { onStored } from './handlers/publish.ts';
 import { onSubscribed } from './handlers/subscribe.ts';
@@ -396,7 +397,7 @@ export class Connection implements SessionPort, TransportOwner {
     // a bridge that ends has moved to another node or reconnects at once
     if (this.#persistent === undefined || expiry === 0 || this.isBridge) return;
     const own = [...filters].filter((filter) => !/^\$(share|SYS)\//.test(filter));
-    holdFilters(this.#services.feed, own, Math.min(expiry * 1000, MAX_INDEXED_MS));
+    this.#services.feed.holdFilters(own, Math.min(expiry * 1000, MAX_INDEXED_MS));
   }
 
   /** A refusal is logged, since not every client can be told the reason. @returns the reason code */

@@ -4,7 +4,6 @@ import {
   type Publish,
   type Publisher,
   type PublishSink,
-  type RetainedMessages,
   type Route,
   type TopicRouter,
   toRecord,
@@ -14,6 +13,7 @@ import type { Counter, DelayedDelivery, Principal, RecordToWrite, SchemaCheck, S
 import { isStorageError, StorageError } from '@robustmq/core';
 import { mirrorRefusal } from '@robustmq/core/internal';
 import { isDelayed, parseDelayed } from './delayed.ts';
+import type { RetainedMessages } from './retained/retained-messages.ts';
 
 export interface Sender {
   /** Undefined for a will that an earlier release stored. */

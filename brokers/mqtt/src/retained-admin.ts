@@ -1,4 +1,4 @@
-import { NO_PROPERTIES, type PublishSink, type RetainedMessage, topicFilterProblem } from '@robustmq/broker-common';
+import { NO_PROPERTIES, type PublishSink, topicFilterProblem } from '@robustmq/broker-common';
 import { FirstKeys } from '@robustmq/broker-common/internal';
 import {
   type Clock,
@@ -20,6 +20,7 @@ import type {
 } from '@robustmq/core/internal';
 import type { NameRights } from './name-rights.ts';
 import type { Publishing } from './publishing.ts';
+import type { RetainedMessage } from './retained/retained-records.ts';
 import type { Retained } from './retained.ts';
 
 const PREVIEW_BYTES = 1024;

@@ -1,13 +1,9 @@
-import {
-  Lazy,
-  type Message,
-  type RetainedMessage,
-  RetainedMessages,
-  type RetainedMessagesOptions,
-} from '@robustmq/broker-common';
-import { isEnrolled } from '@robustmq/broker-common/internal';
+import { Lazy, type Message } from '@robustmq/broker-common';
 import type { Topic } from '@robustmq/core';
 import type { RetainedBranch, RetainedQuery } from '@robustmq/core/internal';
+import { isEnrolled } from './retained/enrolled-topics.ts';
+import { RetainedMessages, type RetainedMessagesOptions } from './retained/retained-messages.ts';
+import type { RetainedMessage } from './retained/retained-records.ts';
 
 /** Retained messages. A single node creates their topic only when the first one is published. */
 export class Retained {

@@ -1,7 +1,11 @@
-import type { ClusterGroups, DeadlineSweep, LiveFeed, Queues, SharedGroups } from '@robustmq/broker-common';
-import type { GroupClaims, TickBudget } from '@robustmq/broker-common/internal';
+import type { DeadlineSweep, Queues } from '@robustmq/broker-common';
+import type { TickBudget } from '@robustmq/broker-common/internal';
 import type { Clock, Logger, Login, MemoryShare, Principal, QuotaMeter, StorageAdapter, Topic } from '@robustmq/core';
 import type { ClientEvents } from './events/client-events.ts';
+import type { ClusterGroups } from './fanout/cluster-groups.ts';
+import type { GroupClaims } from './fanout/group-claims.ts';
+import type { LiveFeed } from './fanout/live-feed.ts';
+import type { SharedGroups } from './fanout/shared-groups.ts';
 import type { NameRights } from './name-rights.ts';
 import type { PublishLimit } from './publish-limit.ts';
 import type { PublishPath } from './publishing.ts';

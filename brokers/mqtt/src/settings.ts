@@ -1,8 +1,8 @@
 import { type ListenerSettings, listenersSchema, type MappingRule } from '@robustmq/broker-common';
-import { DEFAULT_NAME_INDEX_BYTES } from '@robustmq/broker-common/internal';
 import type { JsonSchema } from '@robustmq/core';
 import { CLIENT_HOST_SCHEMA, INSECURE_SCHEMA } from '@robustmq/core/internal';
 import { type BridgeSettings, bridgesSchema } from './bridges/settings.ts';
+import { DEFAULT_NAME_INDEX_BYTES } from './name-index/name-index.ts';
 
 export interface MqttSettings {
   readonly host: string;

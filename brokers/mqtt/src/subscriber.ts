@@ -1,20 +1,13 @@
-import {
-  type Delivery,
-  type DeliverySink,
-  type GroupMember,
-  type GroupMembership,
-  Inbox,
-  Match,
-  type Message,
-  type ShardOffset,
-  type Subscription,
-} from '@robustmq/broker-common';
+import type { Message } from '@robustmq/broker-common';
 import { EMPTY_MAP, type LazyMap, retryUntil, shardKey, withEntry } from '@robustmq/broker-common/internal';
 import { Pace, type Principal, type Shard, type Subscriptions, type Topic } from '@robustmq/core';
 import { Condition } from '@robustmq/core/internal';
 import { REASON } from './codec/reason-codes.ts';
 import { matchesEvents } from './events/event.ts';
 import { EventQueue } from './events/event-queue.ts';
+import { type DeliverySink, Inbox } from './fanout/inbox.ts';
+import type { GroupMember, GroupMembership, ShardOffset } from './fanout/shared-group.ts';
+import { type Delivery, Match, type Subscription } from './fanout/subscription.ts';
 import { subscribeReason } from './reasons.ts';
 import type { MqttServices } from './services.ts';
 import type { ResumedSession } from './session/commands.ts';

@@ -1,7 +1,8 @@
-import type { LiveFeed, RetainedMessages } from '@robustmq/broker-common';
 import type { Clock } from '@robustmq/core';
 import { CORE_VERSION } from '@robustmq/core/internal';
+import type { LiveFeed } from './fanout/live-feed.ts';
 import { LoadAverage } from './load-average.ts';
+import type { RetainedMessages } from './retained/retained-messages.ts';
 import { SysTopics } from './sys-topics.ts';
 import type { Flow, Traffic } from './traffic.ts';
 

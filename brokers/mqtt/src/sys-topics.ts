@@ -1,5 +1,6 @@
-import { Match, type Message, NO_PROPERTIES, type Subscription, SubscriptionTrie } from '@robustmq/broker-common';
+import { type Message, NO_PROPERTIES, SubscriptionTrie } from '@robustmq/broker-common';
 import type { Clock, Timer } from '@robustmq/core';
+import { Match, type Subscription } from './fanout/subscription.ts';
 import type { Outbound } from './session/outbox.ts';
 
 /** A subscriber to `$SYS`. */

@@ -1,8 +1,8 @@
-import { LiveFeed } from '@robustmq/broker-common';
 import { DeletionClock, StorageError, systemClock } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { closeWorlds, World } from '../../common/test/state/world.ts';
+import { LiveFeed } from '../src/fanout/live-feed.ts';
 import { SessionHost } from '../src/session/session-host.ts';
 import { Peer } from './peer.ts';
 import { startBroker, startOn } from './start-broker.ts';

@@ -1,5 +1,5 @@
-import { LiveFeed } from '@robustmq/broker-common';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { LiveFeed } from '../src/fanout/live-feed.ts';
 import { PersistentSession } from '../src/session/persistent-session.ts';
 import { Cluster } from './cluster.ts';
 import { Peer } from './peer.ts';

@@ -1,7 +1,7 @@
-import { GroupProgressStore } from '@robustmq/broker-common/internal';
 import { StorageError } from '@robustmq/core';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { isSavedRow } from '../../../core/src/snapshot/meta-rows.ts';
+import { GroupProgressStore } from '../src/fanout/group-progress.ts';
 import { Cluster } from './cluster.ts';
 import { Peer } from './peer.ts';
 

@@ -18,7 +18,6 @@ import { RecordReader, sliceEnd } from './records-in.ts';
 export type TailStart = 'end' | number;
 
 export interface TailReaderOptions {
-  /** @internal */
   readonly omitted?: OnOmitted;
   readonly clock: Clock;
   readonly logger: Logger;

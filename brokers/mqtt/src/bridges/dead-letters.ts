@@ -1,13 +1,5 @@
 import { hash } from 'node:crypto';
-import {
-  type Message,
-  recordsAt,
-  type ShardOffset,
-  TopicMapping,
-  TopicRouter,
-  toDeadLetter,
-  toRecord,
-} from '@robustmq/broker-common';
+import { type Message, recordsAt, TopicMapping, TopicRouter, toDeadLetter, toRecord } from '@robustmq/broker-common';
 import { appendWhenReady, BRIDGE_DEAD_LETTER_PREFIX, lruSet, validateRecord } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
@@ -22,6 +14,7 @@ import {
   type TopicOverrides,
 } from '@robustmq/core';
 import { Condition, errorMessage } from '@robustmq/core/internal';
+import type { ShardOffset } from '../fanout/shared-group.ts';
 import { isServerOnly } from '../handlers/publish.ts';
 import type { MqttSettings } from '../settings.ts';
 import type { BridgeCounters, Direction } from './counters.ts';

@@ -1,18 +1,13 @@
 import { Duplex } from 'node:stream';
-import {
-  ANONYMOUS,
-  type ClientLog,
-  type LiveFeed,
-  type Message,
-  type ShardOffset,
-  type TopicMapping,
-} from '@robustmq/broker-common';
+import { ANONYMOUS, type ClientLog, type Message, type TopicMapping } from '@robustmq/broker-common';
 import { lruSet } from '@robustmq/broker-common/internal';
 import { type Clock, isStorageError, type Principal, type RobustError, type Shard } from '@robustmq/core';
 import { Condition, isShardLimitError } from '@robustmq/core/internal';
 import { encodePacket, type Outgoing } from '../codec/packet/packet.ts';
 import { REASON } from '../codec/reason-codes.ts';
 import { Connection, type ConnectionServices } from '../connection.ts';
+import type { LiveFeed } from '../fanout/live-feed.ts';
+import type { ShardOffset } from '../fanout/shared-group.ts';
 import { isServerOnly, onStored } from '../handlers/publish.ts';
 import type { ResumedSession } from '../session/commands.ts';
 import type { InFlight, Outbound } from '../session/outbox.ts';

@@ -1,4 +1,5 @@
-import type { HistoryStart, UserProperty } from '@robustmq/broker-common';
+import type { UserProperty } from '@robustmq/broker-common';
+import type { HistoryStart } from '../fanout/subscription.ts';
 
 /** The SUBSCRIBE user property that requests earlier messages. */
 const FROM_PROPERTY = 'from';

@@ -1,7 +1,10 @@
-import type { Delivery, GroupMembership, Message, RetainedMessage, ShardOffset } from '@robustmq/broker-common';
+import type { Message } from '@robustmq/broker-common';
 import { EMPTY_MAP, type LazyMap, withEntry } from '@robustmq/broker-common/internal';
 import type { Shard } from '@robustmq/core';
 import { unpooledCopy } from '@robustmq/core/internal';
+import type { GroupMembership, ShardOffset } from '../fanout/shared-group.ts';
+import type { Delivery } from '../fanout/subscription.ts';
+import type { RetainedMessage } from '../retained/retained-records.ts';
 import { PacketIds } from './packet-ids.ts';
 
 /**

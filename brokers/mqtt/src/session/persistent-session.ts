@@ -1,6 +1,7 @@
-import type { Publish, Reply, Subscription } from '@robustmq/broker-common';
-import { type StartEpochs, shardKey } from '@robustmq/broker-common/internal';
+import type { Publish, Reply } from '@robustmq/broker-common';
+import { shardKey } from '@robustmq/broker-common/internal';
 import { RobustError, type Shard, type StorageAdapter } from '@robustmq/core';
+import type { StartEpochs, Subscription } from '../fanout/subscription.ts';
 import type { ConnectedSession } from './checkpoints.ts';
 import type { ChangeCommand, ClientCommand, ResumedSession } from './commands.ts';
 import type { InFlight } from './outbox.ts';

@@ -1,7 +1,9 @@
-import type { GroupMembership, HistoryStart, Message, ShardOffset, Subscription } from '@robustmq/broker-common';
+import type { Message } from '@robustmq/broker-common';
 import type { Principal, Topic } from '@robustmq/core';
 import type { Version } from '../codec/packet/connect.ts';
 import type { Outgoing } from '../codec/packet/packet.ts';
+import type { GroupMembership, ShardOffset } from '../fanout/shared-group.ts';
+import type { HistoryStart, Subscription } from '../fanout/subscription.ts';
 import type { InFlight } from './outbox.ts';
 
 /**

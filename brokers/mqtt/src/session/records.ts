@@ -10,9 +10,11 @@
  *     d client              the positions up to which QoS 2 messages were sent to the client
  */
 
-import type { RetainedMessage, StateRecord, Subscription } from '@robustmq/broker-common';
+import type { StateRecord } from '@robustmq/broker-common';
 import { keyOf, SEPARATOR, unknownRecord } from '@robustmq/broker-common/internal';
 import { type Principal, type RowCodec, rowCodec } from '@robustmq/core';
+import type { Subscription } from '../fanout/subscription.ts';
+import type { RetainedMessage } from '../retained/retained-records.ts';
 
 /** A position in a log: topic id, shard, offset. */
 export type StoredShardOffset = readonly [topicId: string, shard: number, offset: number];

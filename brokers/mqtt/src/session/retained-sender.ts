@@ -1,7 +1,9 @@
-import { type Filterable, Match, type RetainedMessage, type Subscription } from '@robustmq/broker-common';
-import { EMPTY_SET, type LazySet, subscriptionWants, withMember } from '@robustmq/broker-common/internal';
+import type { Filterable } from '@robustmq/broker-common';
+import { EMPTY_SET, type LazySet, withMember } from '@robustmq/broker-common/internal';
 import { Pace, type Shard, type Timer } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
+import { Match, type Subscription, subscriptionWants } from '../fanout/subscription.ts';
+import type { RetainedMessage } from '../retained/retained-records.ts';
 import type { MqttServices } from '../services.ts';
 import type { Outbound } from './outbox.ts';
 import type { Positions } from './records.ts';

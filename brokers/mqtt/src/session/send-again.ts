@@ -1,8 +1,10 @@
-import { type Filterable, filterMatches, type Inbox, type RetainedMessage } from '@robustmq/broker-common';
-import { subscriptionWants } from '@robustmq/broker-common/internal';
+import { type Filterable, filterMatches } from '@robustmq/broker-common';
 import { isStorageError, type Shard, sleep } from '@robustmq/core';
 import { instanceAt, readWithDeadline } from '@robustmq/core/internal';
 import { REASON } from '../codec/reason-codes.ts';
+import type { Inbox } from '../fanout/inbox.ts';
+import { subscriptionWants } from '../fanout/subscription.ts';
+import type { RetainedMessage } from '../retained/retained-records.ts';
 import type { MqttServices } from '../services.ts';
 import type { InFlight, Outbound } from './outbox.ts';
 import type { Session } from './session.ts';

@@ -3,13 +3,16 @@
  * packet. Together they form a pure state machine: packets and outcomes go in, calls on {@link SessionPort} come out.
  * It has no socket, timer or storage, and the clock is injected. Its I/O layer is `connection.ts`.
  */
-import type { Delivery, DeliverySink, GroupMembership, ShardOffset } from '@robustmq/broker-common';
+
 import { EMPTY_MAP, EMPTY_SET, type LazyMap, type LazySet, withEntry } from '@robustmq/broker-common/internal';
 import { type Clock, deletionTime } from '@robustmq/core';
 import type { Connect, Version } from '../codec/packet/connect.ts';
 import { encodePacket, type Outgoing } from '../codec/packet/packet.ts';
 import { type DisconnectReason, REASON } from '../codec/reason-codes.ts';
 import { ConnectRefused, MqttError } from '../errors.ts';
+import type { DeliverySink } from '../fanout/inbox.ts';
+import type { GroupMembership, ShardOffset } from '../fanout/shared-group.ts';
+import type { Delivery } from '../fanout/subscription.ts';
 import { AckQueue } from './ack-queue.ts';
 import { toPublish } from './message-packets.ts';
 import { type InFlight, type Outbound, Outbox, type OutboxPort } from './outbox.ts';

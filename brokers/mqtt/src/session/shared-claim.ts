@@ -2,7 +2,7 @@
  * A QoS 2 message of a shared subscription is sent in three steps: the session stores it as unclaimed, the member
  * claims it from the group, and the session stores the result. After a crash at any step, exactly one member has it.
  */
-import type { GroupClaims } from '@robustmq/broker-common/internal';
+import type { GroupClaims } from '../fanout/group-claims.ts';
 import type { InFlight } from './outbox.ts';
 import type { PersistentSession } from './persistent-session.ts';
 import type { Session } from './session.ts';

@@ -1,9 +1,9 @@
-import { RetainedMessages } from '@robustmq/broker-common';
 import { StorageError, systemClock } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { freePort } from '../../../../test/support/free-port.ts';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';
+import { RetainedMessages } from '../../src/retained/retained-messages.ts';
 import { startOn } from '../start-broker.ts';
 import { bridgeTo, openClient, openHub } from './helpers.ts';
 

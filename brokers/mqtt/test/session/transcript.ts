@@ -1,9 +1,10 @@
-import type { Delivery, Message } from '@robustmq/broker-common';
+import type { Message } from '@robustmq/broker-common';
 import { VirtualClock } from '@robustmq/core/testing';
 import type { Connect, Version } from '../../src/codec/packet/connect.ts';
 import type { Incoming, Outgoing } from '../../src/codec/packet/packet.ts';
 import type { Publish } from '../../src/codec/packet/publish.ts';
 import type { Properties } from '../../src/codec/properties.ts';
+import type { Delivery } from '../../src/fanout/subscription.ts';
 import { onOpened } from '../../src/handlers/connect.ts';
 import { handle } from '../../src/handlers/handle.ts';
 import { onSubscribed } from '../../src/handlers/subscribe.ts';

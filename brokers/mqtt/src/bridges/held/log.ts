@@ -1,7 +1,8 @@
-import { type Message, recordsAt, type ShardOffset } from '@robustmq/broker-common';
+import { type Message, recordsAt } from '@robustmq/broker-common';
 import { appendWhenReady, lruSet } from '@robustmq/broker-common/internal';
 import { type BrokerContext, encodeBatch, type InternalTopic, type RecordToWrite, type Shard } from '@robustmq/core';
 import { heldTopicOf, Readers, Semaphore, servicesOf, splitBySize } from '@robustmq/core/internal';
+import type { ShardOffset } from '../../fanout/shared-group.ts';
 import type { MqttServices } from '../../services.ts';
 import type { StoredShardOffset } from '../../session/records.ts';
 import { readerNameOf } from '../bridge-readers.ts';

@@ -1,7 +1,7 @@
-import type { ShardOffset } from '@robustmq/broker-common';
 import { sleep, trustedTime } from '@robustmq/core';
 import { Condition, errorMessage } from '@robustmq/core/internal';
 import type { Publish } from '../../codec/packet/publish.ts';
+import type { ShardOffset } from '../../fanout/shared-group.ts';
 import { toPublish } from '../../session/message-packets.ts';
 import { shardAt } from '../../session/persistent-session.ts';
 import { type Answer, type OutgoingMessage, textOf } from '../outgoing/message.ts';

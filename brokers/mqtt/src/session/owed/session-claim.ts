@@ -1,14 +1,14 @@
 import {
   fromRecord,
-  groupId,
   RecordFilter,
   SubscriptionTrie,
   secondsLeft,
   type TopicMapping,
   withExpiry,
 } from '@robustmq/broker-common';
-import type { OffsetRanges } from '@robustmq/broker-common/internal';
 import type { Shard, StoredRecord } from '@robustmq/core';
+import type { OffsetRanges } from '../../fanout/offset-ranges.ts';
+import { groupId } from '../../fanout/shared-groups.ts';
 import { groupName, sharedParts } from '../shared-filter.ts';
 import type { Backlog } from './backlogs.ts';
 

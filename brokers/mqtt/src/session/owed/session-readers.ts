@@ -1,9 +1,11 @@
 /** Tells core what persistent sessions are owed, and ends those that lose a message to a written retention. */
 import { shardOf, type TopicMapping } from '@robustmq/broker-common';
-import { type GroupProgressStore, OffsetRanges, valueService } from '@robustmq/broker-common/internal';
+import { valueService } from '@robustmq/broker-common/internal';
 import { type BrokerContext, type Counter, deletionTime, Pace, RobustError, type Topic } from '@robustmq/core';
 import type { Claim, Question, ReaderKind, Service } from '@robustmq/core/internal';
 import { BRIDGE_CLIENT_PREFIX } from '../../bridges/session-id.ts';
+import type { GroupProgressStore } from '../../fanout/group-progress.ts';
+import { OffsetRanges } from '../../fanout/offset-ranges.ts';
 import type { Positions } from '../records.ts';
 import type { SessionHost } from '../session-host.ts';
 import type { Sessions } from '../sessions.ts';
