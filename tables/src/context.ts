@@ -1,6 +1,5 @@
 import type { Clock, Counter, Logger, Metrics, Random, StorageAdapter } from '@robustmq/core';
 import type { FileEncoder } from './data-file.ts';
-import type { FormatGate } from './format-gate.ts';
 import type { HistoryCache } from './history-cache.ts';
 import type { Slots } from './slots.ts';
 import type { TableStores } from './store.ts';
@@ -15,7 +14,6 @@ export interface TableContext {
   readonly encoder: FileEncoder;
   readonly slots: Slots;
   readonly histories: HistoryCache;
-  readonly format: FormatGate;
   readonly counters: TableCounters;
   readonly clock: Clock;
   readonly random: Random;

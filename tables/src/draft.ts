@@ -39,9 +39,8 @@ export class Draft {
     this.#context = context;
     // 48 bits are exact in JavaScript and in every JSON parser
     const snapshotId = Number.parseInt(context.random.uuid().slice(-12), 16);
-    const { isStandard } = base;
-    const location = uriOf({ location: folder.url, isStandard });
-    this.#target = { location, isStandard, snapshotId, version: base.version + 1 };
+    const location = uriOf({ location: folder.url, isStandard: base.isStandard });
+    this.#target = { location, snapshotId, version: base.version + 1 };
     this.#manifests = new Set(manifests);
   }
 

@@ -15,7 +15,6 @@ import { type LogEnds, lagsOf, readLogEnds, totalLag } from './backlog.ts';
 import { type TableContext, tableCounters } from './context.ts';
 import { copyAtStop } from './copy-at-stop.ts';
 import { metadataPath, TableFolder } from './folder.ts';
-import { FormatGate } from './format-gate.ts';
 import { countSnapshots, type History, readHistory } from './history.ts';
 import { HistoryCache } from './history-cache.ts';
 import { uriOf } from './iceberg/location.ts';
@@ -65,7 +64,6 @@ export class NodeTables implements Tables {
       signal,
       slots: new Slots(),
       histories: new HistoryCache(),
-      format: new FormatGate(options.storage, options.clock),
       counters: tableCounters(options.metrics),
     };
     const { slots, chunkBytes } = this.#context;

@@ -40,8 +40,7 @@ export class OpenTable {
     }
     if (row.version > 0) return new OpenTable(context, stored, new TableFolder(store, row, context.signal));
     const folder = await TableFolder.claim(store, row, context.signal);
-    const isStandard = (await context.format.pass()) || undefined;
-    const table = new OpenTable(context, { ...stored, row: { ...row, isStandard } }, folder);
+    const table = new OpenTable(context, { ...stored, row: { ...row, isStandard: true } }, folder);
     await table.change((draft) => draft.finish('append'));
     return table;
   }

@@ -172,9 +172,8 @@ export class TableWriter {
   }
 
   #isRepairDue({ isStandard }: TableHead): boolean {
-    const { slots, format } = this.#context;
-    if (isStandard || slots.repairing.has(this.store) || this.#isUpkeepPaused()) return false;
-    return this.#steps.repair.isReady && format.mayPass();
+    if (isStandard || this.#context.slots.repairing.has(this.store) || this.#isUpkeepPaused()) return false;
+    return this.#steps.repair.isReady;
   }
 
   #isUpkeepPaused(): boolean {
@@ -242,7 +241,7 @@ export class TableWriter {
     }
     this.#folder = table.folder;
     // the next round copies, also while a failed repair backs off
-    if (this.#isRepairDue(table.row) && (await this.#repair(table, source))) return;
+    if (this.#isRepairDue(table.row)) return await this.#repair(table, source);
     const openedAt = clock.monotonic();
     if (source !== undefined && mustCopy)
       await this.#copy(table, { topic: source.topic, ends, firstKeptDay: this.#firstKeptDay(source) }, startedAt);
@@ -279,12 +278,10 @@ export class TableWriter {
     return table;
   }
 
-  /** @returns false if an older node prevents it */
-  async #repair(table: OpenTable, source: TableSource | undefined): Promise<boolean> {
+  async #repair(table: OpenTable, source: TableSource | undefined): Promise<void> {
     const context = this.#context;
     context.slots.repairing.add(this.store);
     try {
-      if (!(await context.format.pass())) return false;
       this.#notePublished(table);
       let [endedAt, tookMs] = [0, 0];
       const copyRecords = async (): Promise<void> => {
@@ -298,7 +295,6 @@ export class TableWriter {
         tookMs = endedAt - startedAt;
       };
       await this.#runUpkeep('repair', table, () => repairManifests(context, table, copyRecords));
-      return true;
     } finally {
       context.slots.repairing.delete(this.store);
     }

@@ -1,16 +1,16 @@
-import { StorageError } from '@robustmq/core';
 import avro from 'avsc';
 import { expect, test } from 'vitest';
 import { DAY_MS } from '../src/days.ts';
 import { Draft, sumOf } from '../src/draft.ts';
 import { TableFolder } from '../src/folder.ts';
-import { AvroFile } from '../src/iceberg/avro-file.ts';
 import { encodeCounts } from '../src/iceberg/counts.ts';
 import { decodeManifest, encodeManifest } from '../src/iceberg/manifest.ts';
+import { decodeEntries } from '../src/iceberg/manifest-entry.ts';
 import { decodeManifestList, encodeManifestList } from '../src/iceberg/manifest-list.ts';
 import { BASE_COLUMNS } from '../src/schema.ts';
 import { tableCodec } from '../src/table-row.ts';
 import { sweep } from '../src/upkeep/sweep.ts';
+import { LAYOUT_OF_A633BC55 } from './legacy-tables.ts';
 import { GRACE_MS, jsonEncoder, openWorld } from './world.ts';
 
 const DATA = { id: 11, name: 'data', type: { type: 'struct', fields: [{ id: 12, name: 'a', type: 'int' }] } };
@@ -56,18 +56,16 @@ test('a table lists at most maxSnapshots', async () => {
   expect(Math.max(...counts)).toBe(40);
 });
 
-test('readers see which files a snapshot removed, and a633bc55 sees only the live ones', async () => {
+test('readers see which files a snapshot removed, and the list in the row has only the live ones', async () => {
   const world = await openWorld();
   const { store, clock } = world;
   await world.create('t');
-  addOlderNode(world);
   await world.append('t', ['a', 'b'], { timestamp: clock.wall() - 9 * DAY_MS });
   await world.start();
   await commitOne(world);
   await world.storage.alterTopic('t', { table: { retention: DAY_MS } });
   await clock.advance(2000);
   const { row } = await rowOf(world);
-  // a633bc55 can make any snapshot the horizon
   await sweep(new TableFolder(store, row, new AbortController().signal), row.snapshots.at(-1), 'all', undefined);
   const snapshot = store.metadata('t').snapshots.at(-1);
   expect(snapshot.summary).toMatchObject({ operation: 'delete', 'deleted-data-files': '1', 'deleted-records': '2' });
@@ -76,15 +74,14 @@ test('readers see which files a snapshot removed, and a633bc55 sees only the liv
   ]);
   const { list } = row.snapshots.at(-1);
   const manifests = decodeManifestList(store.files.get(`t/${list}`), list);
-  const entries = manifests.flatMap(({ path }) => RELEASED_MANIFEST.decode(store.files.get(`t/${path}`), path));
-  expect(entries).toMatchObject([{ rows: 1, path: `${store.url}/t/${store.plan('t').files[0].path}` }]);
+  const entries = manifests.flatMap(({ path }) => decodeEntries(store.files.get(`t/${path}`), path));
+  expect(entries).toMatchObject([{ record_count: 1, file_path: `${store.url}/t/${store.plan('t').files[0].path}` }]);
 });
 
 test('upkeep adds counts to a table of a633bc55 in steps, even if it is only kept', async () => {
   const world = await openWorld();
   const { store, clock } = world;
   await world.create('t');
-  addOlderNode(world);
   for (let age = 0; age < 250; age++) await world.append('t', [`${age}`], { timestamp: clock.wall() - age * DAY_MS });
   const first = await world.start();
   await clock.advance(5000);
@@ -161,57 +158,24 @@ test('the columns of a table with 20,500 files change in one commit', async () =
   expect(files.filter(({ snapshotId }) => snapshotId === snapshot['snapshot-id']).length).toBe(20_500);
 }, 60_000);
 
-test.each([true, undefined])(
-  'a file in which `data` may be null has both bounds (standard: %s)',
-  async (isStandard) => {
-    const target = { location: 's3://lake/t', snapshotId: 1, version: 1, isStandard };
-    const stats = { day: 0, rows: 2, bytes: 9, shards: [0, 1], offsets: [5, 2 ** 40], timestamps: [1, 2] };
-    const file = {
-      ...stats,
-      path: 'data/f',
-      snapshotId: 1,
-      version: 1,
-      counts: encodeCounts([{ id: 12, nulls: 1, values: 2 }]),
-    };
-    const bytes = encodeManifest([file, file], target, TYPED, 'live');
-    const [, { data_file }] = await new avro.streams.BlockDecoder().end(bytes).toArray();
-    expect([data_file.lower_bounds?.length, data_file.upper_bounds.length]).toEqual([3, 3]);
-    expect(decodeManifest(bytes, '')).toEqual([file, file]);
-    if (isStandard)
-      expect(Object.keys(data_file).join(' ')).toBe(
-        'content file_path file_format partition record_count file_size_in_bytes value_counts null_value_counts lower_bounds upper_bounds',
-      );
-    else expect(RELEASED_MANIFEST.decode(bytes, '')[1].lower).toHaveLength(3);
-  },
-);
-
-const LONG = ['null', 'long'];
-const BOUNDS = ['null', { type: 'array', items: recordOf({ key: 'int', value: 'bytes' }) }];
-/** The layout with which a633bc55 reads and writes every manifest. */
-const RELEASED_MANIFEST = new AvroFile(
-  recordOf({
-    status: 'int',
-    snapshot: LONG,
-    sequence: LONG,
-    fileSequence: LONG,
-    content: 'int',
-    path: 'string',
-    format: 'string',
-    day: ['null', 'int'],
-    rows: 'long',
-    bytes: 'long',
-    lower: BOUNDS,
-    upper: BOUNDS,
-  }),
-);
-
-function recordOf(types) {
-  return { type: 'record', fields: Object.entries(types).map(([name, type]) => ({ name, type })) };
-}
-
-function addOlderNode({ storage }) {
-  storage.requireFeature = () => Promise.reject(new StorageError('NOT_SUPPORTED', 'node 9 runs an older release'));
-}
+test('a file in which `data` may be null has both bounds', async () => {
+  const target = { location: 's3://lake/t', snapshotId: 1, version: 1 };
+  const stats = { day: 0, rows: 2, bytes: 9, shards: [0, 1], offsets: [5, 2 ** 40], timestamps: [1, 2] };
+  const file = {
+    ...stats,
+    path: 'data/f',
+    snapshotId: 1,
+    version: 1,
+    counts: encodeCounts([{ id: 12, nulls: 1, values: 2 }]),
+  };
+  const bytes = encodeManifest([file, file], target, TYPED, 'live');
+  const [, { data_file }] = await new avro.streams.BlockDecoder().end(bytes).toArray();
+  expect([data_file.lower_bounds?.length, data_file.upper_bounds.length]).toEqual([3, 3]);
+  expect(decodeManifest(bytes, '')).toEqual([file, file]);
+  expect(Object.keys(data_file).join(' ')).toBe(
+    'content file_path file_format partition record_count file_size_in_bytes value_counts null_value_counts lower_bounds upper_bounds',
+  );
+});
 
 async function commitOne({ append, clock }) {
   await append('t', ['value']);
@@ -234,9 +198,8 @@ async function removeCounts({ store, meta }) {
   const { list, manifests } = store.plan('t');
   const released = manifests.map((manifest) => {
     const path = manifest.path.replace('-counted', '');
-    const entries = RELEASED_MANIFEST.decode(store.files.get(`t/${manifest.path}`), path);
-    for (const entry of entries) entry.format = 'PARQUET';
-    store.files.set(`t/${path}`, RELEASED_MANIFEST.encode(entries, {}));
+    const entries = decodeEntries(store.files.get(`t/${manifest.path}`), path);
+    store.files.set(`t/${path}`, LAYOUT_OF_A633BC55.encode(entries, {}));
     return { ...manifest, path };
   });
   store.files.set(`t/${list}`, encodeManifestList(released, row));

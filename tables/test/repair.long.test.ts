@@ -2,9 +2,9 @@
  * test/clients/tables/readers/upgraded.test.ts repairs the tables of real releases, and checks them with real readers.
  */
 import { StorageError, sleep } from '@robustmq/core';
-import { nodeCodec, readUsedFeatures } from '@robustmq/core/internal';
 import avro from 'avsc';
 import { expect, test } from 'vitest';
+import { writeLegacyTables } from './legacy-tables.ts';
 import { GRACE_MS, openWorld } from './world.ts';
 
 const STOP = { timeoutMs: 6000, signal: new AbortController().signal, isCluster: false, isVolatile: () => true };
@@ -16,16 +16,12 @@ test.each([
   ['/metadata/é 100%20', 'file:///metadata/é 100%20/t'],
   ['/c#', '/c#/t'],
   ['s3://lake', 's3://lake/t'],
-])('an idle table in %s is repaired once the last older node is gone', async (url, location) => {
-  const { store, clock, meta, removeOlderNode } = await withLegacyTable(25, url);
+])('an idle table in %s is repaired', async (url, location) => {
+  const { store, clock, upgrade } = await withLegacyTable(25, url);
   const before = await readSnapshots(store);
-  const [{ requests }, files] = [store, [...store.files.keys()]];
+  const files = [...store.files.keys()];
+  upgrade();
   await clock.advance(5000);
-  expect([store.requests, await readUsedFeatures(meta)]).toEqual([requests, { tables: 'a633bc55' }]);
-
-  await removeOlderNode();
-  await clock.advance(5000);
-  expect(await readUsedFeatures(meta)).toHaveProperty('standard-manifests');
   await expectRepaired(store, before, location);
   expect(
     files.filter((name) => !store.files.has(name)),
@@ -40,11 +36,11 @@ test.each([
 
 test.each(['crashes', 'loses the store'])('a repair completes if the node %s at any request', async (fault) => {
   for (let at = 0, isReached = true; isReached; at++) {
-    const { store, clock, start, tables, stop, removeOlderNode } = await withLegacyTable(2);
+    const { store, clock, start, tables, stop, upgrade } = await withLegacyTable(2);
     const before = await readSnapshots(store);
     let requests = 0;
     store.before = () => requests++ < at || (fault === 'crashes' ? hang() : fail());
-    await removeOlderNode();
+    upgrade();
     await clock.advance(5000);
     isReached = requests > at;
     expect(store.values('t')).toEqual(['0', '1']);
@@ -59,10 +55,10 @@ test.each(['crashes', 'loses the store'])('a repair completes if the node %s at 
 });
 
 test('new records are copied while the repair fails', async () => {
-  const { store, clock, append, tables, removeOlderNode } = await withLegacyTable(2);
+  const { store, clock, append, tables, upgrade } = await withLegacyTable(2);
   const [{ path }] = store.plan('t').manifests;
   store.before = (_, name) => name.endsWith(path) && fail();
-  await removeOlderNode();
+  upgrade();
   await clock.advance(15_000);
   await append('t', ['2']);
   await clock.advance(2000);
@@ -70,11 +66,11 @@ test('new records are copied while the repair fails', async () => {
 });
 
 test('new records are copied on time during a slow repair, which still completes', async () => {
-  const { store, clock, append, removeOlderNode } = await withLegacyTable(25);
+  const { store, clock, append, upgrade } = await withLegacyTable(25);
   const { snapshots } = store.metadata('t');
   const pastLists = snapshots.slice(0, -1).map((one) => `t/${store.plan('t', one).list}`);
   store.before = (kind, name) => kind === 'get' && pastLists.includes(name) && sleep({ clock }, 1000);
-  await removeOlderNode();
+  upgrade();
   for (let commit = 25; commit < 40; commit++) {
     await append('t', [`${commit}`]);
     await clock.advance(3000);
@@ -89,9 +85,9 @@ test('new records are copied on time during a slow repair, which still completes
 });
 
 test('a repair completes without a long pause if each commit takes longer than its interval', async () => {
-  const { store, clock, append, removeOlderNode } = await withLegacyTable(60);
+  const { store, clock, append, upgrade } = await withLegacyTable(60);
   store.before = () => sleep({ clock }, 200);
-  await removeOlderNode();
+  upgrade();
   for (let second = 0; store.metadata('t').location === '/tables/t'; second++) {
     await append('t', ['new']);
     await clock.advance(1000);
@@ -101,9 +97,9 @@ test('a repair completes without a long pause if each commit takes longer than i
 });
 
 test('a stop does not wait for the repair of a complete table', async () => {
-  const { store, clock, tables, start, stop, removeOlderNode } = await withLegacyTable(25);
+  const { store, clock, tables, start, stop, upgrade } = await withLegacyTable(25);
   await stop(tables);
-  await removeOlderNode();
+  upgrade();
   store.before = () => sleep({ clock }, 200);
   const restarted = await start();
   await clock.advance(4000);
@@ -127,7 +123,7 @@ test('a stop interrupts a slow compaction to copy the new records', async () => 
 });
 
 test('a stop during slow repairs copies the new records of all tables, and the next start repairs them', async () => {
-  const { store, clock, create, append, tables, start, stop, removeOlderNode } = await withLegacyTable(0);
+  const { store, clock, create, append, tables, start, stop, upgrade } = await withLegacyTable(0);
   const topics = ['t', ...Array.from({ length: 17 }, (_, at) => `t${at}`)];
   for (const topic of topics.slice(1)) await create(topic);
   for (let commit = 0; commit < 8; commit++) {
@@ -143,7 +139,7 @@ test('a stop during slow repairs copies the new records of all tables, and the n
       .map((one) => `${topic}/${store.plan(topic, one).list}`),
   );
   store.before = (kind, name) => kind === 'get' && pastLists.includes(name) && sleep({ clock }, 3000);
-  await removeOlderNode();
+  upgrade();
   await clock.advance(5000);
   for (const topic of topics) await append(topic, ['new']);
   await Promise.all([tables.catchUp(STOP), clock.advance(7000)]);
@@ -162,22 +158,21 @@ test('a stop during slow repairs copies the new records of all tables, and the n
 });
 
 test('a kept table is repaired, without a past snapshot that has lost a file', async () => {
-  const { store, storage, clock, removeOlderNode } = await withLegacyTable(3);
+  const { store, storage, clock, upgrade } = await withLegacyTable(3);
   const before = await readSnapshots(store);
   store.files.delete(`t/${store.plan('t', store.metadata('t').snapshots[1]).list}`);
   await storage.alterTopic('t', { table: { to: 'none' } });
-  await removeOlderNode();
+  upgrade();
   await clock.advance(5000);
   await expectRepaired(store, before.slice(2));
 });
 
 async function withLegacyTable(commits, url = '/tables') {
   const world = await openWorld();
-  const { store, clock, meta } = world;
+  const { store, clock } = world;
+  const upgrade = writeLegacyTables();
   store.url = url;
   await world.create('t');
-  const value = nodeCodec.encode({ session: 's', state: 'down', features: ['tables'] });
-  await meta.commit({ id: 'older', puts: [{ key: 'node/9', value }] });
   const tables = await world.start();
   for (let commit = 0; commit < commits; commit++) {
     await world.append('t', [`${commit}`]);
@@ -188,7 +183,7 @@ async function withLegacyTable(commits, url = '/tables') {
     ...world,
     tables,
     stop: (running) => Promise.all([running.close(), clock.advance(1000)]),
-    removeOlderNode: () => meta.commit({ id: 'removed', deletes: ['node/9'] }),
+    upgrade,
   };
 }
 

@@ -1,5 +1,5 @@
 import { decodeRecords, encodeBatch, forEachBatch, systemClock, systemRandom } from '@robustmq/core';
-import { NODES, nodeCodec, topicsTrimmedInPlace } from '@robustmq/core/internal';
+import { topicsTrimmedInPlace } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { openMemoryInstance, openNode } from '../../../core/test/storage/harness.ts';
@@ -120,37 +120,4 @@ test('a transaction that is open when the store fills can commit, and is then tr
   await storage.alterTopic('t', { retention: { bytes: RECORD_BYTES } });
   await expect.poll(() => topicsTrimmedInPlace(meta), POLL).toEqual([shard.topic.id]);
   expect(store.entries.filter(([, value]) => value.length > RECORD_BYTES)).toHaveLength(1);
-});
-
-test('while a node of the last release is a member, a full store is freed by a copy into its reserve', async () => {
-  const store = new MemoryStore();
-  vi.spyOn(store, 'batch').mockImplementation(async (changes, condition) => {
-    const values = [...store.entries.map(([, value]) => value), ...changes.map(({ value = '' }) => value)];
-    if (values.reduce((sum, { length }) => sum + length, 0) > 8_000_000) throw new Error('the store is full');
-    return await MemoryStore.prototype.batch.call(store, changes, condition);
-  });
-  const meta = new MemoryMeta();
-  const options = { clock: systemClock, random: systemRandom, reportsRoom: false, instance: 'db', config: {} };
-  const db = await openOn(store, (call) => call(), options);
-  const tuning = { maintenanceIntervalMs: 20, deleteGraceMs: 0 };
-  const { storage } = await openNode({ meta, engines: new Map([['db', db]]), defaults: { engine: 'db' }, tuning });
-  onTestFinished(() => storage.close().then(() => db.close()));
-  const shard = storage.shard(await storage.createTopic('t'), 0);
-  await meta.commit({
-    id: 'old',
-    puts: [{ key: `${NODES}2`, value: nodeCodec.encode({ session: 's', state: 'up' }) }],
-  });
-  let count = 0;
-  const append = () =>
-    shard.append([batchOf(count)]).then(
-      () => ++count,
-      ({ code }) => code,
-    );
-  while ((await append()) !== 'DISK_FULL');
-  await storage.alterTopic('t', { retention: { bytes: RECORD_BYTES } });
-  const hasOldRecord = () => store.entries.some(([, value]) => value.includes(Buffer.alloc(RECORD_BYTES, count - 2)));
-  await expect.poll(hasOldRecord, POLL).toBe(false);
-  await expect.poll(append, POLL).toBeTypeOf('number');
-  expect((await valuesOf(shard)).at(-1)).toBe(count - 1);
-  expect(await topicsTrimmedInPlace(meta)).toEqual([]);
 });

@@ -25,9 +25,11 @@ const BLOCK = avro.Type.forSchema({
 });
 
 /** As in avsc, `offset` is where the row ends, and is negative if the row is incomplete. */
+export type RowDecoder<Row> = (bytes: Buffer, at: number) => { value: Row; offset: number };
+
 interface RowType<Row> {
   toBuffer(row: Row): Buffer;
-  decode(bytes: Buffer, at: number): { value: Row; offset: number };
+  decode: RowDecoder<Row>;
 }
 
 export class AvroFile<Row> {
@@ -51,22 +53,27 @@ export class AvroFile<Row> {
 
   /** Reads only what `encode` wrote. @throws TABLE_DAMAGED */
   decode(file: Buffer, path: string): Row[] {
-    try {
-      const header = HEADER.decode(file);
-      const encoded: Buffer =
-        header.offset === file.length ? Buffer.alloc(0) : BLOCK.fromBuffer(file.subarray(header.offset)).rows;
-      if (!syncMarkerOf(encoded).equals(header.value.sync)) throw new Error('the checksum does not match');
-      const rows: Row[] = [];
-      for (let at = 0; at < encoded.length;) {
-        const { value, offset } = this.#type.decode(encoded, at);
-        if (offset < 0) throw new Error('a row is incomplete');
-        rows.push(value);
-        at = offset;
-      }
-      return rows;
-    } catch (cause) {
-      throw damaged(path, cause);
+    return decodeRows(file, path, (bytes, at) => this.#type.decode(bytes, at));
+  }
+}
+
+/** @throws TABLE_DAMAGED */
+export function decodeRows<Row>(file: Buffer, path: string, decode: RowDecoder<Row>): Row[] {
+  try {
+    const header = HEADER.decode(file);
+    const encoded: Buffer =
+      header.offset === file.length ? Buffer.alloc(0) : BLOCK.fromBuffer(file.subarray(header.offset)).rows;
+    if (!syncMarkerOf(encoded).equals(header.value.sync)) throw new Error('the checksum does not match');
+    const rows: Row[] = [];
+    for (let at = 0; at < encoded.length;) {
+      const { value, offset } = decode(encoded, at);
+      if (offset < 0) throw new Error('a row is incomplete');
+      rows.push(value);
+      at = offset;
     }
+    return rows;
+  } catch (cause) {
+    throw damaged(path, cause);
   }
 }
 

@@ -1,5 +1,15 @@
 /** The layouts of a manifest's entries. Avro concatenates a record's fields, so an entry is encoded in flat parts. */
-import { AvroFile, intMap, optional, propertiesOf, record, required, typeOf } from './avro-file.ts';
+import {
+  AvroFile,
+  decodeRows,
+  intMap,
+  optional,
+  propertiesOf,
+  type RowDecoder,
+  record,
+  required,
+  typeOf,
+} from './avro-file.ts';
 import { COUNTS_FIELDS, countsAt, NO_COUNTS } from './counts.ts';
 
 type Bound = { readonly key: number; readonly value: Buffer };
@@ -59,29 +69,23 @@ export const STANDARD_LAYOUT: AvroFile<Entry> = new AvroFile(
 );
 
 const LEGACY = typeOf([...TRACKING, ...PATH, { name: 'counts', type: 'bytes' }, ...EXTENT, ...BOUNDS]);
-const LEGACY_PREFIX = typeOf([FORMAT]).toBuffer(PARQUET);
+const LEGACY_PREFIX_BYTES = typeOf([FORMAT]).toBuffer(PARQUET).length;
 
 /**
- * Releases up to 0.1.1 decode every manifest with this layout, so it is written while one of them is in the cluster.
- * Where a633bc55 has the string `file_format`, 0.1.1 has the format and the counts, with their length as field 105.
+ * The layout of releases up to 0.1.1. Where a633bc55 has the string `file_format`, 0.1.1 has the format and the counts,
+ * with their length as field 105.
  */
-export const LEGACY_LAYOUT: AvroFile<Entry> = new AvroFile(
-  entrySchema([...PATH, required(105, 'block_size_in_bytes', 'long'), FORMAT, ...COUNTS_FIELDS, ...EXTENT, ...BOUNDS]),
-  {
-    toBuffer: (entry) => LEGACY.toBuffer({ ...entry, counts: Buffer.concat([LEGACY_PREFIX, entry.counts]) }),
-    decode(bytes, at) {
-      const { value, offset } = LEGACY.decode(bytes, at);
-      const counts = value.counts.subarray(LEGACY_PREFIX.length);
-      return { value: { ...value, counts: counts.length > 0 ? counts : NO_COUNTS }, offset };
-    },
-  },
-);
+const decodeLegacyEntry: RowDecoder<Entry> = (bytes, at) => {
+  const { value, offset } = LEGACY.decode(bytes, at);
+  const counts = value.counts.subarray(LEGACY_PREFIX_BYTES);
+  return { value: { ...value, counts: counts.length > 0 ? counts : NO_COUNTS }, offset };
+};
 
 /** Reads the manifests of every release. @throws TABLE_DAMAGED */
 export function decodeEntries(bytes: Buffer, path: string): Entry[] {
   const schema = propertiesOf(bytes, path)['avro.schema'] ?? '';
   const isStandard = schema.includes('value_counts') && !schema.includes('block_size_in_bytes');
-  return (isStandard ? STANDARD_LAYOUT : LEGACY_LAYOUT).decode(bytes, path);
+  return isStandard ? STANDARD_LAYOUT.decode(bytes, path) : decodeRows(bytes, path, decodeLegacyEntry);
 }
 
 function entrySchema(dataFile: readonly object[]): object {

@@ -3,14 +3,7 @@ import type { Bounds, FileStats } from '../data-file.ts';
 import { FIELD_IDS, type IcebergSchema } from '../schema.ts';
 import { propertiesOf } from './avro-file.ts';
 import { NO_COUNTS } from './counts.ts';
-import {
-  type ColumnBounds,
-  decodeEntries,
-  type Entry,
-  LEGACY_LAYOUT,
-  PARTITION_FIELD_ID,
-  STANDARD_LAYOUT,
-} from './manifest-entry.ts';
+import { type ColumnBounds, decodeEntries, type Entry, PARTITION_FIELD_ID, STANDARD_LAYOUT } from './manifest-entry.ts';
 
 export interface DataFile extends FileStats {
   /** In the table's folder. */
@@ -26,7 +19,6 @@ export interface DataFile extends FileStats {
 export interface SnapshotTarget {
   /** From `uriOf`. */
   readonly location: string;
-  readonly isStandard?: true | undefined;
   readonly snapshotId: number;
   readonly version: number;
 }
@@ -61,7 +53,7 @@ export function encodeManifest(
       upper_bounds: columnBounds(file, 1),
     }),
   );
-  return (target.isStandard ? STANDARD_LAYOUT : LEGACY_LAYOUT).encode(entries, {
+  return STANDARD_LAYOUT.encode(entries, {
     schema: JSON.stringify(schema),
     'schema-id': `${schema['schema-id']}`,
     'partition-spec': JSON.stringify(PARTITION_FIELDS),

@@ -4,7 +4,6 @@
  */
 
 import { CHAINS, type SegmentRow, SegmentStats, segmentCodec } from '../../chain/chain.ts';
-import { findNodeWithout, requireFeature } from '../../membership/used-features.ts';
 import type { Meta } from '../../meta/port.ts';
 import { rowsOf } from '../../meta/rows-of.ts';
 import type { LogView } from '../log-view.ts';
@@ -42,8 +41,7 @@ export async function reclaimOldest(log: LogView): Promise<void> {
     await trimTo(log, start);
   }
   if (log.logStart <= (row.erasedTo ?? row.base)) return;
-  if (canDiscard(log, row) && (await findNodeWithout(log.environment.meta, 'trims-in-place')) === undefined)
-    await discardTrimmed(log, row);
+  if (canDiscard(log, row)) await discardTrimmed(log, row);
   else if (fitsReserve(log, row)) await replace(log, row, { mayUseReserve: true });
 }
 
@@ -67,7 +65,6 @@ async function discardTrimmed(log: LogView, row: SegmentRow): Promise<void> {
   // the engine may keep some trimmed bytes, so erasure.ts must still rewrite the segment in its time
   const erasedTo = offset - 1;
   if (row.erasedTo === erasedTo || isPinned(pinsOn(log, 'rewrite'), row)) return;
-  await requireFeature(log.environment, 'trims-in-place');
   const state = await stateAt(log, row, offset);
   const { appendMaxTs: _, ...stats } = (await statsFrom(log, row, offset)).fields();
   await log.own();

@@ -2,8 +2,6 @@ import { isDeepStrictEqual } from 'node:util';
 import type { TopicSettings } from '../../adapter.ts';
 import type { ArchivedTopic } from '../../archive/manifest.ts';
 import { putTopic } from '../../archive/restore.ts';
-import { FEATURES } from '../../membership/features.ts';
-import { changeUsedFeatures } from '../../membership/used-features.ts';
 import { mergeOverrides } from '../../settings/settings.ts';
 import { instancesOf } from '../../settings/tiers.ts';
 import type { StorageOptions } from '../../shard/options.ts';
@@ -19,8 +17,6 @@ export async function resumeTopic(
   const key = topicKey(topic.name);
   const found = await meta.get(key);
   const row = found && topicCodec.decode(found.value, key);
-  if (row === undefined && mirrorOf(topic) !== undefined)
-    await changeUsedFeatures(options, (used) => ({ ...used, mirrors: FEATURES.mirrors.since }));
   if (row === undefined && instancesOf(topic.settings).every((name) => engines.has(name)))
     await putTopic(options, topic, false, (made) => withMirrorState(made, topic));
   if (row?.id !== topic.id) return;

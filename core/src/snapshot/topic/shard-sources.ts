@@ -34,8 +34,6 @@ export interface SavedShards {
   readonly segments: ReadonlyMap<number, readonly SavedSegment[]>;
   /** Those that keep the topic's segments, by shard. */
   readonly kept: ReadonlyMap<number, readonly StoredReference[]>;
-  /** False while a node of an older release could delete a shared segment. */
-  readonly mayShare: boolean;
 }
 
 export async function findSources(
@@ -82,7 +80,7 @@ export async function findSources(
     }),
   );
   const instanceOf = (segment: ArchivedSegment): string => stored(segment).row.instance;
-  const plan = planShard(cut, saved, listed, { adopts: from.mayShare, extends: false, copiedTo: 0, instanceOf });
+  const plan = planShard(cut, saved, listed, { adopts: true, extends: false, copiedTo: 0, instanceOf });
   // only a replay shows which transactions were open at the cut
   const mayShare = ({ source, end }: Part): boolean =>
     source !== undefined && shelfOf(stored(source).row) !== undefined && (end < cut.end || cut.openFrom === undefined);

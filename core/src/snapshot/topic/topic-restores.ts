@@ -6,7 +6,6 @@ import type { Topic } from '../../adapter.ts';
 import { liveKey } from '../../chain/chain.ts';
 import { readReferences } from '../../chain/references.ts';
 import type { BlobStore } from '../../engine.ts';
-import { featuresOfSettings } from '../../membership/features.ts';
 import { rowsOf } from '../../meta/rows-of.ts';
 import { sleep } from '../../runtime/async/sleep.ts';
 import { errorMessage } from '../../runtime/error-message.ts';
@@ -162,13 +161,11 @@ export class TopicRestores {
     const own = (await readReferences(this.#environment.meta)).filter(
       ({ reference: { topicId, kept, isReleased } }) => topicId === saved.id && kept && !isReleased,
     );
-    const mayShare = (await this.#options.storage.findNodeWithout('kept-segments')) === undefined;
     return {
       saved,
       takenAt: manifest.takenAt,
       segments: await folder.segments(saved),
       kept: Map.groupBy(own, (one) => one.reference.shard),
-      mayShare,
     };
   }
 
@@ -212,9 +209,6 @@ export class TopicRestores {
       const found = { folder, manifest, topics, saved };
       const [row, shards] = [this.#rowOf(saved, job.value), await this.#savedShards(found)];
       const topic = topicOf(row, storage.policy);
-      const shares = shards.mayShare && [...shards.segments.values()].flat().some(({ archived }) => archived);
-      for (const feature of [...featuresOfSettings(row.overrides), ...(shares ? ['kept-segments'] : [])])
-        await storage.requireFeature(feature);
       const ends = await writeShards({ ...shards, environment: this.#environment, folder, job, topic, signal });
       const notes = [...(await restoreState(found, topic, false)), ...job.value.notes];
       for (const owner of holds.owners()) await owner.beforeCreate(name);
@@ -229,8 +223,6 @@ export class TopicRestores {
         { key: topicKey(name), value: topicCodec.encode({ ...row, overrides }) },
         { key: liveKey(id), value: new Uint8Array(0) },
       ];
-      // a node of an older release does not know that the name is reserved
-      if (await storage.hasTopic(name)) throw existsError(name, from);
       const done = {
         state: 'done',
         endedAt: clock.wall(),

@@ -1,5 +1,5 @@
 import { encodeBatch, StorageError } from '@robustmq/core';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { readAll } from '../../../../core/test/storage/harness.ts';
 import { NO_FAULTS } from '../support/fault-profile.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
@@ -177,17 +177,6 @@ test('a restore never overwrites, and prefers the deleted topic to the one that 
   await expect(world.backup.restoreTopic('other')).rejects.toMatchObject({ code: 'SNAPSHOT_UNKNOWN' });
   await world.backup.restoreTopic('orders', { as: 'before' });
   expect([await keysOf(world, 'before'), await keysOf(world, 'orders')]).toEqual([KEYS, ['new']]);
-});
-
-test('a restore copies the records while a node of an older release could delete shared ones', async () => {
-  const world = await backedUp(ON_BUCKET);
-  await world.commit('deletion');
-  vi.spyOn(world.storage(), 'findNodeWithout').mockResolvedValue(9);
-  expect(await world.backup.restoreTopic('orders')).toMatchObject({ state: 'done', sharedBytes: 0 });
-  await world.wait(6 * DAY);
-  expect(await keysOf(world, 'orders')).toEqual(KEYS);
-  const prefix = world.storage().topic('orders').id.replaceAll('-', '');
-  expect((await world.cluster.archived()).filter(({ id }) => !id.startsWith(prefix))).toEqual([]);
 });
 
 test('a dry run says what a restore does, and changes nothing', async () => {

@@ -1,4 +1,4 @@
-import { isStorageError, type Meta, NO_ARCHIVE, type Nodes, RobustError, sleep } from '@robustmq/core';
+import { type Meta, NO_ARCHIVE, type Nodes, RobustError, sleep } from '@robustmq/core';
 import type { JsonObject } from '@robustmq/core/config';
 import {
   DROPPED_SEGMENTS,
@@ -8,7 +8,6 @@ import {
   JSON_CODEC,
   KeptSegments,
   registeredNodes,
-  requireFeature,
   Service,
   servicesOf,
   TABLE_DIRECTORY,
@@ -100,7 +99,6 @@ export class EngineChanges {
     refuseTwin(findTwinInFile(added.config, entry));
     await this.#probe(nodes, entry);
     if (!before.removed.some((known) => known.name === name)) await this.#refuseFormerName(name);
-    await this.#requireFeature();
     await rows.change((row) => withInstance(row, entry));
     await this.#apply(nodes, name);
     await this.#callAll(nodes, { step: 'wait', name });
@@ -157,7 +155,6 @@ export class EngineChanges {
     const engine = defaultEngine ?? added.config.policy.defaults.engine;
     await storage.sharePolicy({ ...policy, defaults: { ...policy.defaults, engine } }, { protectData: true });
     try {
-      if (defaultEngine !== undefined) await this.#requireFeature();
       await rows.change((row) => ({ ...row, defaultEngine }));
     } catch (error) {
       // without `protectData`, which could refuse the way back
@@ -167,16 +164,9 @@ export class EngineChanges {
     await this.#apply(nodes, engine);
   }
 
-  async #requireFeature(options?: { readonly validateOnly: true }): Promise<void> {
-    await requireFeature(this.#options.common, 'added-engines', options).catch((error: unknown) => {
-      throw isStorageError(error, 'NOT_SUPPORTED') ? refused(error.message, error.hint) : error;
-    });
-  }
-
   async #allNodes(): Promise<readonly number[]> {
     const { common, nodeId, nodes } = this.#options;
     if (nodes === undefined) return [nodeId];
-    await this.#requireFeature({ validateOnly: true });
     const registered = await registeredNodes(common.meta);
     const down = registered.find(({ isUp }) => !isUp);
     if (down !== undefined) throw refused(`node ${down.id} is down`, 'Start it, or remove it from the cluster');

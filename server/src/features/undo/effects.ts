@@ -239,8 +239,6 @@ async function backupOf(
         (await knownRetentions(meta, saved.id, context.clock.wall())).length > 0;
       const at = new Date(manifest.takenAt).toISOString();
       if (isLeftOut && !isKept) return ['no', `The snapshot of ${at} cannot bring back those in an archive or bucket.`];
-      if (isLeftOut && (await context.storage().findNodeWithout('kept-segments')) !== undefined)
-        return ['unknown', 'Could not tell whether a snapshot keeps them: a node runs an older release.'];
       const newer = countFrom(losses, stableEndsOf(saved));
       if (newer === countFrom(losses, [])) break;
       const command = `robust-server topic restore ${saved.name} --at ${at}${as === saved.name ? '' : ` --as ${as}`}`;

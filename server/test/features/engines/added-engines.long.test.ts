@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { rowsOf } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { nodeCodec } from '../../../../core/src/membership/rows.ts';
 import { isSavedRow } from '../../../../core/src/snapshot/meta-rows.ts';
 import { startUpText } from '../../../src/node/start-up-message.ts';
 import { errorOf, instancesOf, run, withNodes } from '../../support/engine-nodes.ts';
@@ -164,11 +163,6 @@ test('every node must pass the probe, and a node that joins later gets the insta
         }
         await two.reload(await config(2, template(store)));
 
-        const key = 'node/9';
-        const older = nodeCodec.encode({ session: 's', state: 'down', features: ['disposable', 'direct-writes'] });
-        await meta.commit({ id: 'older', guards: [], puts: [{ key, value: older }] });
-        expect(await errorOf(one, ADD_COLD)).toMatch(/node 9 runs an older release/);
-        await meta.commit({ id: 'gone', guards: [], deletes: [key] });
         const rows = async () =>
           (await Array.fromAsync(rowsOf(meta, ''))).map((row) => `${row.key} ${Buffer.from(row.value)}`);
         expect((await rows()).filter((row) => row.includes('cold'))).toEqual([]);

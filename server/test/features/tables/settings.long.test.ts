@@ -3,7 +3,6 @@ import { ALL_INTERNAL_TOPICS, tableSettingsOf } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { Kafka, logLevel } from 'kafkajs';
 import { expect, test } from 'vitest';
-import { nodeCodec } from '../../../../core/src/membership/rows.ts';
 import { restoredOverrides } from '../../../../core/src/snapshot/restored-settings.ts';
 import { errorOf, run, withNodes } from '../../support/engine-nodes.ts';
 import { withStore } from '../../support/engine-stores.ts';
@@ -90,9 +89,6 @@ test('a cluster refuses a table that some node could not write', () => {
       expect(await errorOf(one, 'topic create t --table-every 1m')).toMatch(/unless tables.dir is set/);
       await expect(one.storage.sharePolicy((await config(1, rule('{}'))).policy)).rejects.toThrow('tables.dir');
       expect(await errorOf(one, 'topic create t --table-to lake')).toMatch(/"lake" on node 2/);
-      const value = nodeCodec.encode({ session: 's', state: 'down', features: ['archive-tiers'] });
-      await meta.commit({ id: 'older', puts: [{ key: 'node/9', value }] });
-      expect(await errorOf(two, 'topic create t --table-to directory')).toMatch(/node 9 runs an older release/);
       await run(two, 'topic create t --table-to none');
     }),
   );
