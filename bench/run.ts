@@ -15,18 +15,24 @@ interface Benchmark {
 }
 
 const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
-  figures: { what: 'the published comparisons: kafka, cluster, mqtt, amqp or rocketmq', file: 'figures/figures.ts' },
+  figures: {
+    what: 'the published comparisons: kafka, cluster, mqtt, amqp or rocketmq',
+    file: 'peers/figures/figures.ts',
+  },
   node: {
     what: 'this node compared with Apache Kafka, mosquitto, aedes, RabbitMQ and Apache RocketMQ',
-    file: 'peers.ts',
+    file: 'peers/one-node/one-node.ts',
   },
-  events: { what: 'JSON events from kcat and the Java client, compared with Apache Kafka', file: 'events/events.ts' },
+  events: {
+    what: 'JSON events from kcat and the Java client, compared with Apache Kafka',
+    file: 'peers/json-events/json-events.ts',
+  },
   services: {
     what: 'many small Kafka clients and partitions, compared with Apache Kafka',
-    file: 'services/services.ts',
+    file: 'peers/many-clients/many-clients.ts',
     needs: ['kafka-clients'],
   },
-  cost: { what: 'promises and heap bytes for a Kafka batch of one record', file: 'cost/cost.ts' },
+  cost: { what: 'promises and heap bytes for a Kafka batch of one record', file: 'protocols/batch-cost/batch-cost.ts' },
   storage: { what: 'local-file and memory compared with the raw disk', file: 'storage/storage.ts' },
   engine: { what: 'the engines given as arguments, on the same workloads', file: 'storage/engine.ts' },
   engines: {
@@ -34,7 +40,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     file: 'storage/engines.ts',
     needs: ['s3-servers minio', 'hdfs'],
   },
-  objects: { what: 'the S3 and HDFS engines compared with plain requests', file: 'storage/objects.ts' },
+  objects: { what: 'the S3 and HDFS engines compared with plain requests', file: 'storage/objects/objects.ts' },
   postgres: {
     what: 'the PostgreSQL example compared with plain batched INSERTs',
     file: 'storage/postgres.ts',
@@ -42,34 +48,38 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   },
   archive: {
     what: 'archiving under load, through hundreds of kills',
-    file: 'archive/archive.ts',
+    file: 'storage/archive/archive.ts',
     needs: ['s3-servers minio'],
   },
   'archive-within': {
     what: 'send latency, requests and lag of 200 trickling shards with archive.within',
-    file: 'archive/within.ts',
+    file: 'storage/archive/within.ts',
     needs: ['s3-servers minio'],
   },
   'archive-reads': {
     what: 'send latency while a consumer reads the archive',
-    file: 'archive/archive-reads.ts',
+    file: 'storage/archive/archive-reads.ts',
     needs: ['s3-servers minio'],
   },
   'bucket-size': {
     what: "a bucket's size while a topic with a short retention is written at full speed",
-    file: 'archive/bucket-size.ts',
+    file: 'storage/archive/bucket-size.ts',
     needs: ['s3-servers minio'],
   },
   'bucket-topics': {
     what: 'producers with default settings on local-file, on s3 and with archive.within',
-    file: 'archive/bucket-topics.ts',
+    file: 'storage/archive/bucket-topics.ts',
     needs: ['s3-servers minio', 'commands kcat mosquitto_pub', 'kafka'],
   },
   start: { what: 'time until a node is ready, time of a CLI command; idle memory', file: 'server/start.ts' },
-  testing: { what: 'robustmq/testing compared with Apache Kafka', file: 'server/testing.ts', needs: ['kafka'] },
+  testing: {
+    what: 'robustmq/testing compared with Apache Kafka',
+    file: 'peers/test-broker/test-broker.ts',
+    needs: ['kafka'],
+  },
   mirror: {
     what: 'a mirror of Apache Kafka compared with MirrorMaker 2; its lag',
-    file: 'mirror/mirror.ts',
+    file: 'peers/mirror/mirror.ts',
     needs: ['kafka', 'kafka mirror-maker'],
   },
   import: { what: "time to import 100,000 users from mosquitto's files", file: 'server/import.ts' },
@@ -84,37 +94,43 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   idle: { what: 'three idle nodes with 100,000 shards: processor time and cluster status', file: 'cluster/idle.ts' },
   cluster: {
     what: 'a three-node journal cluster compared with three standalone nodes and three Kafka brokers',
-    file: 'cluster/cluster.ts',
+    file: 'peers/three-nodes.ts',
   },
   wide: {
     what: 'a rolling restart of three nodes with 10,000 written shards, compared with three Kafka brokers',
-    file: 'cluster/wide.ts',
+    file: 'cluster/rolling-restart.ts',
   },
   disposable: { what: "Meta's rows after 5,000 brokers have joined and vanished", file: 'cluster/disposable.ts' },
   journal: { what: 'the journal compared with local-file, without a protocol layer', file: 'cluster/journal.ts' },
   backfill: { what: 'restoring the replicas of a wiped node under producer load', file: 'cluster/backfill.ts' },
   segments: { what: 'the load on Meta of 50 simulated nodes and a million segments', file: 'cluster/segments.ts' },
   forwarded: { what: 'appends to a remote shard compared with appends to a local one', file: 'cluster/forwarded.ts' },
-  features: { what: 'each protocol with and without TLS, rules, a schema and more', file: 'features/features.ts' },
-  checks: { what: 'Produce with and without decoding each record', file: 'protocols/checks.ts' },
+  features: {
+    what: 'each protocol with and without TLS, rules, a schema and more',
+    file: 'protocols/feature-overhead/feature-overhead.ts',
+  },
+  checks: { what: 'Produce with and without decoding each record', file: 'protocols/record-checks.ts' },
   filters: { what: 'Fetch with and without a filter', file: 'protocols/filters.ts', needs: ['commands kcat'] },
   backup: {
     what: 'produce and commit latency with scheduled snapshots; restore time with ten times the archive',
-    file: 'storage/backup.ts',
+    file: 'storage/backup/backup.ts',
     needs: ['s3-servers minio'],
   },
   'backup-cost': {
     what: 'requests and processor time of scheduled snapshots, over a simulated month',
-    file: 'storage/backup-cost.ts',
+    file: 'storage/backup/backup-cost.ts',
   },
   'topic-restore': {
     what: "the restore of one topic: ten times the records, other topics' latency, and the cost of a steady month",
-    file: 'storage/topic-restore.ts',
+    file: 'storage/backup/topic-restore.ts',
     needs: ['s3-servers minio'],
   },
-  snapshots: { what: 'a full snapshot, an incremental one, and a restore', file: 'storage/snapshots.ts' },
+  snapshots: { what: 'a full snapshot, an incremental one, and a restore', file: 'storage/backup/snapshots.ts' },
   schemas: { what: 'topics with and without schema validation', file: 'protocols/schemas.ts' },
-  tables: { what: "Iceberg tables: writing Parquet, producers' latency, memory, freshness", file: 'tables/tables.ts' },
+  tables: {
+    what: "Iceberg tables: writing Parquet, producers' latency, memory, freshness",
+    file: 'storage/tables/tables.ts',
+  },
   groups: { what: 'a thousand consumer group members joining and leaving', file: 'protocols/kafka-groups.ts' },
   assignors: {
     what: 'assignments for a thousand members of the consumer protocol',
@@ -122,12 +138,21 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   },
   partitions: { what: 'requests for thousands of partitions', file: 'protocols/many-partitions.ts' },
   sessions: { what: 'ten thousand offline MQTT clients', file: 'protocols/mqtt-sessions.ts' },
-  tenfold: { what: 'the same jobs with ten times as many topics, clients, groups, queues', file: 'tenfold/tenfold.ts' },
-  'same-work': { what: 'the same work beside ten times as much unused state', file: 'same-work/same-work.ts' },
-  limits: { what: 'the most expensive valid requests, and their effect on another client', file: 'limits/limits.ts' },
+  tenfold: {
+    what: 'the same jobs with ten times as many topics, clients, groups, queues',
+    file: 'protocols/resource-count/resource-count.ts',
+  },
+  'same-work': {
+    what: 'the same work beside ten times as much unused state',
+    file: 'protocols/unused-state/unused-state.ts',
+  },
+  limits: {
+    what: 'the most expensive valid requests, and their effect on another client',
+    file: 'protocols/largest-requests/largest-requests.ts',
+  },
   memory: {
     what: 'peak memory of a node with a total, under slow consumers',
-    file: 'memory/memory.ts',
+    file: 'server/memory/memory.ts',
     needs: ['s3-servers minio'],
   },
   handshakes: {
@@ -140,7 +165,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     file: 'server/dashboard.ts',
     needs: ['dashboard'],
   },
-  later: { what: 'a million delayed messages: memory, restart, lateness', file: 'protocols/later.ts' },
+  later: { what: 'a million delayed messages: memory, restart, lateness', file: 'protocols/delayed-messages.ts' },
   sleeping: { what: 'MQTT devices that return to a long log after a kill', file: 'protocols/sleeping-devices.ts' },
   retained: { what: 'a million retained MQTT messages', file: 'protocols/retained.ts' },
 };

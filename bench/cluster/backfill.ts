@@ -8,10 +8,10 @@ import { mkdtempDisposable, readdir, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { Latencies } from '../peers/latencies.ts';
+import { Latencies } from '../support/latencies.ts';
 import { machineFacts } from '../support/machine.ts';
-import { flood, produceSteadily } from './producers.ts';
-import { journalTopic, type Leader, startCluster } from './systems.ts';
+import { flood, produceSteadily } from '../support/producers.ts';
+import { journalTopic, type Leader, startCluster } from '../support/systems.ts';
 
 const { values: flags } = parseArgs({
   options: {

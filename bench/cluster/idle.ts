@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
-import { usageOf } from '../peers/brokers.ts';
 import { allowProfiles, printProfile } from '../support/profile.ts';
+import { usageOf } from '../support/usage.ts';
 import { writeToShards } from './shard-writes.ts';
 
 const GOALS = { emptySecondsPerMinute: 3, percentOfCore: 10, statusMs: 1000 };

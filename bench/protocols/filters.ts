@@ -10,8 +10,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs, promisify } from 'node:util';
 import { ServerProcess } from '../../test/support/server-process.ts';
-import { usageOf } from '../peers/brokers.ts';
 import { machineFacts } from '../support/machine.ts';
+import { usageOf } from '../support/usage.ts';
 
 const { values: flags } = parseArgs({ options: { records: { type: 'string', default: '500000' } } });
 const records = Number(flags.records);

@@ -15,9 +15,9 @@ import { connect as connectTls } from 'node:tls';
 import { parseArgs } from 'node:util';
 import mqtt from 'mqtt';
 import { ServerProcess } from '../../test/support/server-process.ts';
-import { usageOf } from '../peers/brokers.ts';
-import { Latencies } from '../peers/latencies.ts';
+import { Latencies } from '../support/latencies.ts';
 import { machineFacts } from '../support/machine.ts';
+import { usageOf } from '../support/usage.ts';
 
 const { values } = parseArgs({
   options: {

@@ -16,8 +16,8 @@ import mqttPacket from 'mqtt-packet';
 import { sessionRecord } from '../../brokers/mqtt/src/session/records.ts';
 import { Sessions } from '../../brokers/mqtt/src/session/sessions.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
-import { usageOf } from '../peers/brokers.ts';
 import { machineFacts } from '../support/machine.ts';
+import { usageOf } from '../support/usage.ts';
 
 const { values } = parseArgs({
   options: {

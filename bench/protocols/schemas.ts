@@ -13,8 +13,8 @@ import mqtt from 'mqtt';
 import protobuf from 'protobufjs';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
-import { usageOf } from '../peers/brokers.ts';
 import { machineFacts } from '../support/machine.ts';
+import { usageOf } from '../support/usage.ts';
 
 const { values: flags } = parseArgs({ options: { seconds: { type: 'string', default: '3' } } });
 const RECORDS_PER_BATCH = 500;

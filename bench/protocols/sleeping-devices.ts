@@ -14,10 +14,10 @@ import { Semaphore } from '@robustmq/core/internal';
 import mqttPacket from 'mqtt-packet';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
-import { usageOf } from '../peers/brokers.ts';
-import { PUBLISH, SUBACK } from '../peers/frames.ts';
-import { RawMqttClient } from '../peers/raw-mqtt-client.ts';
 import { machineFacts } from '../support/machine.ts';
+import { PUBLISH, SUBACK } from '../support/mqtt-frames.ts';
+import { RawMqttClient } from '../support/raw-mqtt-client.ts';
+import { usageOf } from '../support/usage.ts';
 
 const { values } = parseArgs({
   options: {

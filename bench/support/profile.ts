@@ -6,7 +6,7 @@ import type { Profiler } from 'node:inspector';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { usageOf } from '../peers/brokers.ts';
+import { usageOf } from './usage.ts';
 
 const TOP_FUNCTIONS = 6;
 

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { type Ports, ServerProcess, type StartOptions } from '../../test/support/server-process.ts';
-import { usageOf } from '../peers/brokers.ts';
 import { waitUntilIdle } from './idle.ts';
 import { machineFacts } from './machine.ts';
 import { allowProfiles, printProfile } from './profile.ts';
 import { selectByName } from './select.ts';
+import { usageOf } from './usage.ts';
 
 /** Shorter times are noise, because the kernel counts in steps of 10 ms. */
 const MIN_SECONDS = 0.05;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { measureCost, NARROW, WIDE } from '../../bench/cost/meter.ts';
+import { measureCost, NARROW, WIDE } from '../../bench/protocols/batch-cost/meter.ts';
 
 // `npm run bench -- cost --allocators 20` shows where the bytes come from
 

@@ -6,11 +6,12 @@ import { silentLogger } from '@robustmq/core';
 import { CORE_SCHEMA, loadConfig } from '@robustmq/core/config';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, startNode } from '@robustmq/server';
 import { describe, expect, test } from 'vitest';
+import { benchmarkPages } from '../../bench/docs/pages.ts';
 import { allErrors } from '../../server/src/features/registry.ts';
 import { codesInSource, filesBelow, metricNamesInSource, metricsInSource, pages, ROOT } from '../../tools/docs/docs.ts';
 
 describe('the generated pages match the output of `npm run docs`:', async () => {
-  for (const { path, text } of await pages())
+  for (const { path, text } of [...(await pages()), ...benchmarkPages()])
     test(path, () =>
       expect(readFileSync(join(ROOT, path), 'utf8') === text, `${path} is out of date: run npm run docs`).toBe(true),
     );

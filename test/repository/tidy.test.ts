@@ -266,6 +266,22 @@ test('the sources of a package have no import cycle, type imports included', () 
   expect(importCycles(sourceFiles)).toEqual([]);
 });
 
+describe('bench and tools', () => {
+  const files = scripts().filter(({ path }) => /^(bench|tools)\//.test(path));
+
+  test('have no import cycle', () => {
+    expect(importCycles(files)).toEqual([]);
+  });
+
+  test.each([
+    ['tools/', /^bench\//],
+    ['bench/support/', /^bench\/(?!support\/)/],
+  ])('%s imports no benchmark', (folder, forbidden) => {
+    const targets = files.filter(({ path }) => path.startsWith(folder)).flatMap(importsOf);
+    expect(targets.filter((target) => forbidden.test(target))).toEqual([]);
+  });
+});
+
 test('the check for import cycles finds type imports, re-exports, dynamic imports and side-effect imports', () => {
   const files = [
     { path: 'src/a.ts', text: "import type { B } from './sub/b.ts';\nimport { leaf } from './leaf.ts';" },

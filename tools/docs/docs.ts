@@ -1,4 +1,4 @@
-// Generates the parts of docs/ that derive from the source: error codes, metrics, settings, features and figures.
+// Generates the parts of docs/ that derive from the source: error codes, metrics, settings and features.
 // `npm run docs` writes them, and test/repository/docs.node.test.ts checks that they are current.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -15,16 +15,13 @@ import {
 import { FEATURES } from '@robustmq/core/internal';
 import { isPathSchema } from '@robustmq/core/internal/config';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '@robustmq/server';
-import { readResults } from '../../bench/figures/results.ts';
 import { allErrors } from '../../server/src/features/registry.ts';
-import { chartOf } from './chart.ts';
-import { figureSections } from './figures.ts';
-import { headlineTable } from './headline.ts';
+import { fillSections, type Page } from './generated-page.ts';
 
 export const ROOT: string = join(import.meta.dirname, '../..');
 
 /** The path and expected text of each page with generated sections. Text outside the markers is kept. */
-export async function pages(): Promise<readonly { readonly path: string; readonly text: string }[]> {
+export async function pages(): Promise<readonly Page[]> {
   return [
     {
       path: 'docs/configuration.md',
@@ -43,12 +40,6 @@ export async function pages(): Promise<readonly { readonly path: string; readonl
       path: 'docs/reference/operations/upgrading.md',
       text: fillSections('docs/reference/operations/upgrading.md', { features: featuresTable() }),
     },
-    {
-      path: 'docs/reference/benchmarks.md',
-      text: fillSections('docs/reference/benchmarks.md', figureSections(readResults())),
-    },
-    { path: 'README.md', text: fillSections('README.md', { figures: headlineTable(readResults()) }) },
-    { path: 'docs/reference/peers.svg', text: chartOf(readResults()) },
   ];
 }
 
@@ -223,19 +214,6 @@ function featuresTable(): string {
 }
 
 // ---- files
-
-/** Returns the page with each text inserted between the pair of markers of that name. */
-function fillSections(path: string, texts: Readonly<Record<string, string>>): string {
-  let page = readFileSync(join(ROOT, path), 'utf8');
-  for (const [mark, text] of Object.entries(texts)) {
-    const [begin, end] = [`<!-- ${mark}: written by npm run docs -->\n`, `<!-- end of ${mark} -->`];
-    const from = page.indexOf(begin);
-    const to = page.indexOf(end);
-    if (from === -1 || to === -1) throw new Error(`${path} has no marks for ${mark}`);
-    page = `${page.slice(0, from + begin.length)}\n${text}\n${page.slice(to)}`;
-  }
-  return page;
-}
 
 export interface SourceFile {
   /** Relative to the repository root. */

@@ -1,9 +1,5 @@
-// `npm run docs`: writes the generated sections of docs/.
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { pages, ROOT } from './docs.ts';
+// The first part of `npm run docs`: writes the sections that derive from the source.
+import { pages } from './docs.ts';
+import { writePages } from './generated-page.ts';
 
-for (const { path, text } of await pages()) {
-  writeFileSync(join(ROOT, path), text);
-  console.log(`wrote ${path}`);
-}
+writePages(await pages());

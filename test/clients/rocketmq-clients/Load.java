@@ -2,7 +2,7 @@ import java.util.Scanner;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.LongAdder;
 
-/** The load of bench/peers/rocketmq-load.ts: a producer and a push consumer on one topic. Its words: address, topic, bytes, messages under way. */
+/** The load of bench/peers/one-node/rocketmq-load.ts: a producer and a push consumer on one topic. Its words: address, topic, bytes, messages under way. */
 abstract class Load {
   final LongAdder received = new LongAdder();
   private final LongAdder acknowledged = new LongAdder();

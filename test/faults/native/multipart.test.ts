@@ -2,7 +2,7 @@ import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ListObjectsV2Command, S3Client } from '@aws-sdk/client-s3';
 import { describe, expect, test, vi } from 'vitest';
-import { archiveAmounts, orphanFiles, orphanUploads } from '../../../bench/archive/leaks.ts';
+import { archiveAmounts, orphanFiles, orphanUploads } from '../../../bench/storage/archive/leaks.ts';
 import { command, inFolder } from '../../../server/test/support/node-fixture.ts';
 import { ServerProcess } from '../../support/server-process.ts';
 import { type S3Moment, type S3Proxy, s3Proxy } from '../../support/servers/s3-proxy.ts';
