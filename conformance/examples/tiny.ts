@@ -12,7 +12,7 @@ import {
   type SegmentWriter,
   type StorageEngine,
   StorageError,
-} from '@robustmq/core';
+} from '@robustmq/core/engine';
 
 interface Stored {
   readonly bytes: Uint8Array;

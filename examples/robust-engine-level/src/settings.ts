@@ -1,4 +1,4 @@
-import type { JsonSchema, SettingsOf } from '@robustmq/core';
+import type { JsonSchema, SettingsOf } from '@robustmq/core/engine';
 
 const MiB = 1024 * 1024;
 

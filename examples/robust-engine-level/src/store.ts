@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { type EngineContext, StorageError } from '@robustmq/core';
+import { type EngineContext, StorageError } from '@robustmq/core/engine';
 import { type KeyValueStore, levelStore } from '@robustmq/engine-key-value';
 import { ClassicLevel } from 'classic-level';
 import { Proof } from './proof.ts';

@@ -1,4 +1,4 @@
-import { describeError, type EngineContext, type Timer } from '@robustmq/core';
+import { describeError, type EngineContext, type Timer } from '@robustmq/core/engine';
 import type { Proof } from './proof.ts';
 import type { Settings } from './settings.ts';
 

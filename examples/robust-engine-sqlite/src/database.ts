@@ -1,6 +1,6 @@
 import { DatabaseSync } from 'node:sqlite';
 import { Worker } from 'node:worker_threads';
-import { type EngineContext, StorageError } from '@robustmq/core';
+import { type EngineContext, StorageError } from '@robustmq/core/engine';
 import type { Settings } from './settings.ts';
 import type { Failure, FromWorker, Group, Work, WorkResult, WorkSuccess } from './work.ts';
 

@@ -11,7 +11,7 @@ import {
   type SegmentWriter,
   type StorageEngine,
   StorageError,
-} from '@robustmq/core';
+} from '@robustmq/core/engine';
 import { Database } from './database.ts';
 import { Reader } from './reader.ts';
 import { rowsOf } from './rows.ts';

@@ -3,7 +3,7 @@
  * the writer thread), store.ts (what that thread does), worker.ts and proof.ts (its entry point and the commit
  * counter), database.ts (the thread's client, with group commit), engine.ts (the methods that core calls).
  */
-import { defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
+import { defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core/engine';
 import { SqliteEngine } from './engine.ts';
 import { MAX_BATCH_BYTES, SETTINGS, type Settings } from './settings.ts';
 

@@ -1,4 +1,4 @@
-import type { SegmentOffsets, SegmentRead, SegmentReader, SegmentState } from '@robustmq/core';
+import type { SegmentOffsets, SegmentRead, SegmentReader, SegmentState } from '@robustmq/core/engine';
 import type { Segment } from './segment.ts';
 import { withStorageErrors } from './sqlite-error.ts';
 

@@ -1,4 +1,4 @@
-import { forEachBatch, headerDigest, nextOffset } from '@robustmq/core';
+import { forEachBatch, headerDigest, nextOffset } from '@robustmq/core/engine';
 import type { BatchRow } from './work.ts';
 
 /** Builds a row for each batch. `prev` is the end offset of the batch before the first one. */

@@ -1,6 +1,12 @@
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
-import { headerDigest, type SegmentOffsets, type SegmentRead, type SegmentState, StorageError } from '@robustmq/core';
+import {
+  headerDigest,
+  type SegmentOffsets,
+  type SegmentRead,
+  type SegmentState,
+  StorageError,
+} from '@robustmq/core/engine';
 import { checkedRow, type SegmentRow } from './schema.ts';
 
 /** The part of a segment's state that this thread caches. The rest is in the database. */

@@ -1,4 +1,4 @@
-import { StorageError } from '@robustmq/core';
+import { StorageError } from '@robustmq/core/engine';
 import { isCorruption } from './damage.ts';
 
 /** Maps SQLite's errors for a damaged file to CORRUPT. Core turns every other error into IO_ERROR. */

@@ -1,4 +1,4 @@
-import { type Credit, type SegmentWriter, StorageError } from '@robustmq/core';
+import { type Credit, type SegmentWriter, StorageError } from '@robustmq/core/engine';
 import type { Database } from './database.ts';
 import { Reader } from './reader.ts';
 import { rowsOf } from './rows.ts';

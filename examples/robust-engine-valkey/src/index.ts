@@ -1,4 +1,4 @@
-import type { EngineDefinition } from '@robustmq/core';
+import type { EngineDefinition } from '@robustmq/core/engine';
 import { defineKeyValueEngine } from '@robustmq/engine-key-value';
 import { openStore, type Settings } from './store.ts';
 

@@ -1,4 +1,4 @@
-import type { EngineForecast, ForecastLoad } from '../engine.ts';
+import type { EngineForecast, ForecastLoad } from './cost.ts';
 
 /** AWS, Azure and Google Cloud all write "GB" for this many bytes. */
 export const BILLED_GB: number = 2 ** 30;
