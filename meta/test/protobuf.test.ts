@@ -1,15 +1,35 @@
 import { expect, it } from 'vitest';
-import { Protobuf } from '../src/protobuf.ts';
-
-const protobuf = new Protobuf({ Numbers: { small: 'int32 1', large: 'int64 2', unsigned: 'uint64 3' } });
+import { ETCD_MESSAGES } from '../src/etcd/schema.ts';
+import { METHODS } from '../src/grpc/schema.ts';
+import { codecOf } from '../src/protobuf.ts';
 
 it.each([
-  ['small', -2, '08feffffffffffffffff01'],
-  ['small', 150, '089601'],
-  ['large', -1, '10ffffffffffffffffff01'],
-  ['large', Number.MIN_SAFE_INTEGER, '1081808080808080f0ff01'],
-  ['unsigned', 2n ** 64n - 1n, '18ffffffffffffffffff01'],
-])('encodes and decodes the %s number %s', (field, value, hex) => {
-  expect(protobuf.encode('Numbers', { [field]: value }).toString('hex')).toBe(hex);
-  expect(protobuf.decode('Numbers', Buffer.from(hex, 'hex'))[field]).toBe(value);
+  [150, '089601'],
+  [-1, '08ffffffffffffffffff01'],
+  [Number.MAX_SAFE_INTEGER, '08ffffffffffffff0f'],
+])('the revision %s is encoded and decoded as a number', (after, hex) => {
+  expect(METHODS.Watch.requestSerialize({ after }).toString('hex')).toBe(hex);
+  expect(METHODS.Watch.requestDeserialize(Buffer.from(hex, 'hex'))).toEqual({ after });
+});
+
+it('a field has its default value, whether the sender wrote or omitted it', () => {
+  const request = { prefix: '', after: '', limit: 0 };
+  expect(METHODS.List.requestDeserialize(Buffer.from('0a0012001800', 'hex'))).toEqual(request);
+  expect(METHODS.List.requestDeserialize(Buffer.alloc(0))).toEqual(request);
+  expect(METHODS.Get.responseDeserialize(Buffer.alloc(0))).toEqual({ row: null });
+});
+
+it('half a surrogate pair in a key does not make a request unreadable', () => {
+  const { requestSerialize, requestDeserialize } = METHODS.Get;
+  expect(requestDeserialize(requestSerialize({ key: 'a\ud800b' }))).toEqual({ key: 'a\uFFFDb' });
+});
+
+it("a comparison with revision 0 is written, because etcd's field is part of a oneof", () => {
+  const { encode } = codecOf(ETCD_MESSAGES.lookupType('Compare'));
+  expect(encode({ target: 2, mod_revision: 0 }).toString('hex')).toBe('10023000');
+});
+
+it('a bigint keeps all 64 bits', () => {
+  const { encode, decode } = codecOf(ETCD_MESSAGES.lookupType('LeaseGrantResponse'), BigInt);
+  expect(decode(encode({ ID: 2n ** 64n - 1n }))).toEqual({ ID: 2n ** 64n - 1n });
 });

@@ -3,7 +3,7 @@ import { type Clock, StorageError, type Timer } from '@robustmq/core';
 import { redactUrl } from '@robustmq/core/internal';
 import { cancelSoon } from '../cancel-soon.ts';
 import type { MetaHealth } from '../level-meta.ts';
-import { type Message, Protobuf } from '../protobuf.ts';
+import { codecOf } from '../protobuf.ts';
 import type { EtcdAccess } from './access.ts';
 import { etcdError, isDefinitiveError } from './errors.ts';
 import { EtcdMembers } from './members.ts';
@@ -13,8 +13,6 @@ import { ETCD_MESSAGES, type EtcdCalls, type RangeRequest, type WatchResponse } 
 const TIMEOUT_MS = 5000;
 /** Interval between checks whether etcd is available again. */
 const PROBE_INTERVAL_MS = 1000;
-
-const PROTOBUF = new Protobuf(ETCD_MESSAGES);
 
 /** Sends calls to one etcd member, and fails over to the next when it stops responding. */
 export class EtcdConnection {
@@ -177,11 +175,13 @@ interface Method<Request, Response> {
 }
 
 /** The type arguments must match the schema. */
-function methodOf<Request extends object, Response>(name: string): Method<Request, Response> {
+function methodOf<Request extends object, Response extends object>(name: string): Method<Request, Response> {
   const type = name.slice(name.indexOf('/') + 1);
+  // a lease's id needs all 64 bits
+  const longs = type === 'LeaseGrant' ? BigInt : Number;
   return {
     path: `/etcdserverpb.${name}`,
-    write: (request) => PROTOBUF.encode(`${type}Request`, request as unknown as Message),
-    read: (bytes) => PROTOBUF.decode(`${type}Response`, bytes) as unknown as Response,
+    write: codecOf<Request>(ETCD_MESSAGES.lookupType(`${type}Request`)).encode,
+    read: codecOf<Response>(ETCD_MESSAGES.lookupType(`${type}Response`), longs).decode,
   };
 }

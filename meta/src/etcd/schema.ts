@@ -2,46 +2,60 @@
  * The subset of etcd's v3 gRPC API that is used here, with its field names and numbers (etcdserverpb, mvccpb). Unlisted
  * fields are skipped when decoding.
  */
-import type { Fields } from '../protobuf.ts';
+import protobuf from 'protobufjs';
 
-export const ETCD_MESSAGES: Readonly<Record<string, Fields>> = {
-  ResponseHeader: { revision: 'int64 3' },
-  KeyValue: { key: 'bytes 1', mod_revision: 'int64 3', value: 'bytes 5' },
+/** proto2 also writes a field that is set to 0, which `Compare.mod_revision` needs: in etcd it is part of a `oneof`. */
+export const ETCD_MESSAGES: protobuf.Root = protobuf.parse(
+  `syntax = "proto2";
 
-  RangeRequest: { key: 'bytes 1', range_end: 'bytes 2', limit: 'int64 3', revision: 'int64 4', keys_only: 'bool 8' },
-  RangeResponse: { header: 'ResponseHeader 1', kvs: 'repeated KeyValue 2', more: 'bool 3' },
-  PutRequest: { key: 'bytes 1', value: 'bytes 2', lease: 'uint64 3' },
-  DeleteRangeRequest: { key: 'bytes 1' },
+  message ResponseHeader { optional int64 revision = 3; }
+  message KeyValue { optional bytes key = 1; optional int64 mod_revision = 3; optional bytes value = 5; }
 
-  // `target` 2 compares the key's last modification revision, which is 0 if it does not exist; omitting `result` means
-  // EQUAL
-  Compare: { target: 'int32 2', key: 'bytes 3', mod_revision: 'int64 6' },
-  RequestOp: {
-    request_range: 'RangeRequest 1',
-    request_put: 'PutRequest 2',
-    request_delete_range: 'DeleteRangeRequest 3',
-    request_txn: 'TxnRequest 4',
-  },
-  TxnRequest: { compare: 'repeated Compare 1', success: 'repeated RequestOp 2', failure: 'repeated RequestOp 3' },
-  ResponseOp: { response_range: 'RangeResponse 1', response_txn: 'TxnResponse 4' },
-  TxnResponse: { header: 'ResponseHeader 1', succeeded: 'bool 2', responses: 'repeated ResponseOp 3' },
+  message RangeRequest {
+    optional bytes key = 1;
+    optional bytes range_end = 2;
+    optional int64 limit = 3;
+    optional int64 revision = 4;
+    optional bool keys_only = 8;
+  }
+  message RangeResponse { optional ResponseHeader header = 1; repeated KeyValue kvs = 2; optional bool more = 3; }
+  message PutRequest { optional bytes key = 1; optional bytes value = 2; optional uint64 lease = 3; }
+  message DeleteRangeRequest { optional bytes key = 1; }
 
-  WatchRequest: { create_request: 'WatchCreateRequest 1' },
-  WatchCreateRequest: { key: 'bytes 1', range_end: 'bytes 2', start_revision: 'int64 3' },
-  WatchResponse: {
-    canceled: 'bool 4',
-    compact_revision: 'int64 5',
-    cancel_reason: 'string 6',
-    events: 'repeated Event 11',
-  },
-  // `type` 0: put; 1: deleted
-  Event: { type: 'int32 1', kv: 'KeyValue 2' },
+  // Target 2 compares the key's last modification revision, which is 0 if it does not exist. The omitted field
+  // "result" means EQUAL.
+  message Compare { optional int32 target = 2; optional bytes key = 3; optional int64 mod_revision = 6; }
+  message RequestOp {
+    optional RangeRequest request_range = 1;
+    optional PutRequest request_put = 2;
+    optional DeleteRangeRequest request_delete_range = 3;
+    optional TxnRequest request_txn = 4;
+  }
+  message TxnRequest { repeated Compare compare = 1; repeated RequestOp success = 2; repeated RequestOp failure = 3; }
+  message ResponseOp { optional RangeResponse response_range = 1; optional TxnResponse response_txn = 4; }
+  message TxnResponse {
+    optional ResponseHeader header = 1;
+    optional bool succeeded = 2;
+    repeated ResponseOp responses = 3;
+  }
 
-  LeaseGrantRequest: { TTL: 'int64 1' },
-  LeaseGrantResponse: { ID: 'uint64 2' },
-  AuthenticateRequest: { name: 'string 1', password: 'string 2' },
-  AuthenticateResponse: { token: 'string 2' },
-};
+  message WatchRequest { optional WatchCreateRequest create_request = 1; }
+  message WatchCreateRequest { optional bytes key = 1; optional bytes range_end = 2; optional int64 start_revision = 3; }
+  message WatchResponse {
+    optional bool canceled = 4;
+    optional int64 compact_revision = 5;
+    optional string cancel_reason = 6;
+    repeated Event events = 11;
+  }
+  // type 0: put; 1: deleted
+  message Event { optional int32 type = 1; optional KeyValue kv = 2; }
+
+  message LeaseGrantRequest { optional int64 TTL = 1; }
+  message LeaseGrantResponse { optional uint64 ID = 2; }
+  message AuthenticateRequest { optional string name = 1; optional string password = 2; }
+  message AuthenticateResponse { optional string token = 2; }`,
+  { keepCase: true },
+).root;
 
 // ---- the same messages as TypeScript types
 

@@ -12,7 +12,8 @@ import {
 } from '@robustmq/core';
 import type { SentMutation } from '@robustmq/core/internal';
 import { META_PROTO } from '@robustmq/proto';
-import { type Message, messagesOf, Protobuf } from '../protobuf.ts';
+import protobuf from 'protobufjs';
+import { codecOf } from '../protobuf.ts';
 import type { MemberStatus } from '../raft/member-status.ts';
 import { packFailure } from '../raft/service.ts';
 
@@ -55,30 +56,40 @@ export const HEADERS = {
 } as const;
 const FAILURE = 'robustmq-failure-bin';
 
-const SOURCE = readFileSync(META_PROTO, 'utf8');
-const PROTOBUF = new Protobuf(messagesOf(SOURCE));
+interface Failure {
+  readonly code: string;
+  readonly message: string;
+  readonly hint?: string | undefined;
+  readonly retryable: boolean;
+  readonly mayBeApplied: boolean;
+}
+
+const { root } = protobuf.parse(readFileSync(META_PROTO, 'utf8'));
+const FAILURE_CODEC = codecOf<Failure>(root.lookupType('Failure'));
 
 type Methods = { readonly [Name in CallName]: MethodDefinition<Request<Name>, Response<Name>> };
 
 export const METHODS: Methods = Object.fromEntries(
-  [...SOURCE.matchAll(/rpc (\w+)\((\w+)\) returns \((\w+)\)/g)].map(([, name, request = '', response = '']) => [
-    name,
-    {
+  root.lookupService('Meta').methodsArray.map(({ name, requestType, responseType }) => {
+    const request = codecOf(root.lookupType(requestType));
+    const response = codecOf(root.lookupType(responseType));
+    const method = {
       path: `/robustmq.meta.v1.Meta/${name}`,
       requestStream: false,
       responseStream: false,
-      requestSerialize: (message: Message) => PROTOBUF.encode(request, message),
-      requestDeserialize: (bytes: Buffer) => PROTOBUF.decode(request, bytes),
-      responseSerialize: (message: Message) => PROTOBUF.encode(response, message),
-      responseDeserialize: (bytes: Buffer) => PROTOBUF.decode(response, bytes),
-    },
-  ]),
-);
+      requestSerialize: request.encode,
+      requestDeserialize: request.decode,
+      responseSerialize: response.encode,
+      responseDeserialize: response.decode,
+    };
+    return [name, method];
+  }),
+) as Methods; // `Calls` describes the same service
 
 export function statusOfFailure(error: unknown): StatusObject {
   const { outcome, ...failure } = packFailure(error);
   const metadata = new Metadata();
-  metadata.set(FAILURE, PROTOBUF.encode('Failure', { ...failure, mayBeApplied: outcome === 'unknown' }));
+  metadata.set(FAILURE, FAILURE_CODEC.encode({ ...failure, mayBeApplied: outcome === 'unknown' }));
   return { code: status.FAILED_PRECONDITION, details: failure.message, metadata };
 }
 
@@ -86,12 +97,12 @@ export function statusOfFailure(error: unknown): StatusObject {
 export function failureOf({ metadata }: ServiceError): RobustError | undefined {
   const [bytes] = metadata.get(FAILURE);
   if (!Buffer.isBuffer(bytes)) return undefined;
-  const { code, message, hint, retryable, mayBeApplied } = PROTOBUF.decode('Failure', bytes);
+  const { code, message, hint, retryable, mayBeApplied } = FAILURE_CODEC.decode(bytes);
   return unpackError({
-    code: String(code),
-    message: String(message),
-    retryable: retryable === true,
-    outcome: mayBeApplied === true ? 'unknown' : 'none',
-    ...(hint !== '' && { hint: String(hint) }),
+    code,
+    message,
+    retryable,
+    outcome: mayBeApplied ? 'unknown' : 'none',
+    ...(hint ? { hint } : {}),
   });
 }

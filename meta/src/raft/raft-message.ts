@@ -1,17 +1,20 @@
 /** The fields of etcd's Raft messages that a member reads or writes outside the core. */
-import { Protobuf } from '../protobuf.ts';
+import protobuf from 'protobufjs';
+import { codecOf } from '../protobuf.ts';
 
-const RAFT = new Protobuf({
-  Message: {
-    type: 'int32 1',
-    term: 'int64 4',
-    logTerm: 'int64 5',
-    index: 'int64 6',
-    entries: 'repeated bytes 7',
-    commit: 'int64 8',
-  },
-  Entry: { term: 'int64 2', data: 'bytes 4' },
-});
+const { root } = protobuf.parse(`
+  syntax = "proto2";
+  message Message {
+    optional int32 type = 1;
+    optional int64 term = 4;
+    optional int64 log_term = 5;
+    optional int64 index = 6;
+    repeated bytes entries = 7;
+    optional int64 commit = 8;
+  }
+  message Entry { optional int64 term = 2; optional bytes data = 4; }`);
+const MESSAGE = codecOf<RaftMessage>(root.lookupType('Message'));
+const ENTRY = codecOf<MessageEntry>(root.lookupType('Entry'));
 
 export const MESSAGE_TYPES = {
   append: 3,
@@ -33,14 +36,18 @@ export interface RaftMessage {
   readonly entries: readonly Buffer[];
 }
 
-/** @throws RangeError if the bytes are not a valid message */
-export function decodeMessage(message: Uint8Array): RaftMessage {
-  const bytes = Buffer.from(message.buffer, message.byteOffset, message.length);
-  return RAFT.decode('Message', bytes) as unknown as RaftMessage; // the type matches the schema
+interface MessageEntry {
+  readonly term: number;
+  readonly data: Buffer;
 }
 
-export function decodeMessageEntry(entry: Buffer): { readonly term: number; readonly data: Buffer } {
-  return RAFT.decode('Entry', entry) as { term: number; data: Buffer }; // the type matches the schema
+/** @throws if the bytes are not a valid message */
+export function decodeMessage(message: Uint8Array): RaftMessage {
+  return MESSAGE.decode(Buffer.from(message.buffer, message.byteOffset, message.length));
+}
+
+export function decodeMessageEntry(entry: Buffer): MessageEntry {
+  return ENTRY.decode(entry);
 }
 
 export function isVoteRequest({ type }: RaftMessage): boolean {
@@ -49,7 +56,7 @@ export function isVoteRequest({ type }: RaftMessage): boolean {
 
 /** A message that, when passed to `Core.step`, makes the core a follower without a leader in `term`. */
 export function enterTerm(term: number): Uint8Array {
-  return RAFT.encode('Message', {
+  return MESSAGE.encode({
     type: MESSAGE_TYPES.forgetLeader,
     term,
     logTerm: 0,
