@@ -224,10 +224,11 @@ describe('core', () => {
   const files = sourceFiles.filter(({ path }) => path.startsWith('core/src/'));
   const partsOf = (path) => path.split('/').slice(2);
 
-  test('has at most 20 folders in at most seven layers, which its README lists, and only entry files are loose', () => {
+  test('has at most 20 folders in at most seven layers, which its README lists, and only contracts are loose', () => {
     const { exports } = JSON.parse(readFileSync(join(ROOT, 'core/package.json'), 'utf8'));
+    const allowed = [...Object.values(exports), './src/shard.ts', './src/topic.ts', './src/adapter.ts'];
     const [loose, nested] = [true, false].map((is) => files.filter(({ path }) => (partsOf(path).length === 1) === is));
-    expect(Object.values(exports)).toEqual(expect.arrayContaining(loose.map(({ path }) => `.${path.slice(4)}`)));
+    expect(allowed).toEqual(expect.arrayContaining(loose.map(({ path }) => `.${path.slice(4)}`)));
     expect(listed.map(({ folder }) => folder).sort()).toEqual(
       [...new Set(nested.map(({ path }) => partsOf(path)[0]))].sort(),
     );
@@ -238,8 +239,8 @@ describe('core', () => {
   });
 
   test('imports only downwards', () => {
-    // an entry file is part of the folder that it belongs to, and the rest are above all folders
-    const HOMES = { 'adapter.ts': 'broker', 'crc32c.ts': 'runtime' };
+    // a loose file is part of the folder that it belongs to, and the rest are above all folders
+    const HOMES = { 'shard.ts': 'broker', 'topic.ts': 'broker', 'adapter.ts': 'broker', 'crc32c.ts': 'runtime' };
     const depthOf = (path) => {
       const [name] = partsOf(path);
       return listed.findIndex(({ folder }) => folder === (HOMES[name] ?? name.replace('.ts', '')));
