@@ -99,7 +99,7 @@ export interface Broker {
   readonly retained?: RetainedStore;
   /**
    * HTTP endpoints that the protocol's tools use. They are served on the admin port and listed in its OpenAPI document.
-   * A built-in route that a later release adds does not hide them; see docs/reference/plug-ins/plug-in-names.md.
+   * One that overlaps with an existing route stops the start; see docs/reference/plug-ins/plug-in-names.md.
    */
   readonly routes?: readonly HttpRoute[];
   /** Shown by `status`, `/readyz` and the dashboard. Called for each such request, so it must be fast and not throw. */

@@ -35,11 +35,8 @@ export class NodeError extends Error {
 export async function request(address: string, init: RequestInit = {}): Promise<Response> {
   // the browser would resolve such a segment, and send the request to another route
   if (/^[^?]*\/\.\.?(\/|\?|$)/.test(address)) throw new Error('A browser cannot put the names "." and ".." in a URL');
-  const headers = new Headers(init.headers);
-  // a broker plug-in may have a route with the same path
-  headers.set('robust-route', 'built-in');
   // a relative URL would inherit `user:password@` from the page's URL, and fetch rejects URLs with credentials
-  const answer = await fetch(new URL(address, location.origin + location.pathname), { ...init, headers }).catch(() => {
+  const answer = await fetch(new URL(address, location.origin + location.pathname), init).catch(() => {
     throw new Error('The node is not responding');
   });
   if (answer.ok) return answer;

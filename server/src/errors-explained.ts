@@ -79,8 +79,8 @@ export const ERRORS: Explanations = {
   },
   PLUGIN_NAME_CLASH: {
     means:
-      'Two plug-ins have the same name, or one has a reserved name. Or a command that runs without a node cannot tell whether `use` means a plug-in or the built-in of the same name.',
-    todo: 'Use only one of them, or rename one. To choose between a plug-in and a built-in, set `use` as the hint says.',
+      'Two plug-ins have the same name, or one has a reserved name. Or a plug-in has an HTTP route or a metric that already exists; the message names both.',
+    todo: 'Upgrade the plug-in to a version with another name, route or metric, or remove it from the configuration.',
   },
   // the node
   AMQP_ARGUMENT_UNAPPLIED: {

@@ -83,7 +83,6 @@ export interface ConfiguredEngine {
   readonly config: Readonly<Record<string, unknown>>;
   /** For an instance that comes from no file: the settings in `config` that were not filled in from defaults. */
   readonly givenSettings?: readonly string[];
-  readonly clash?: NameClash<ConfiguredEngine>;
 }
 
 export interface ConfiguredBroker {
@@ -92,18 +91,6 @@ export interface ConfiguredBroker {
   readonly definition: BrokerDefinition;
   readonly source: string;
   readonly config: Readonly<Record<string, unknown>>;
-  readonly clash?: NameClash<ConfiguredBroker>;
-}
-
-/** A plug-in has the name of a built-in. */
-export interface NameClash<Configured> {
-  /** The value of `use` that selects the plug-in. */
-  readonly plugIn: string;
-  /**
-   * The built-in, if `use` and the settings fit it as well as the plug-in. A node opens it instead if it has created
-   * the instance.
-   */
-  readonly builtIn?: Configured;
 }
 
 /** The part of the draft that core's own schema describes, after validation. */

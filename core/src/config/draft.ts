@@ -56,16 +56,6 @@ export class Draft {
     this.root = root;
   }
 
-  clone(): Draft {
-    const copy = new Draft(structuredClone(this.root));
-    for (const [at, origin] of this.#values) copy.#values.set(at, origin);
-    for (const [at, origin] of this.#keys) copy.#keys.set(at, origin);
-    copy.pluginVariables.push(...this.pluginVariables);
-    for (const name of this.referenced) copy.referenced.add(name);
-    copy.schemas = this.schemas;
-    return copy;
-  }
-
   mark(path: Path, value: Origin, key: Origin = value): void {
     const at = pointer(path);
     this.#values.set(at, value);

@@ -1,6 +1,5 @@
 /** Hints for `ROBUST_` variables whose names match no setting. */
 import { loadBroker, loadEngine, type PluginTable } from '../guard/plugin/load.ts';
-import { builtInUse } from '../guard/plugin/names.ts';
 import { suggest } from '../runtime/suggest.ts';
 import type { Draft } from './draft.ts';
 import { ENV_PREFIX, suggestVariable, variablesOf } from './env-names.ts';
@@ -37,11 +36,11 @@ async function knownVariables(draft: Draft, { engines, brokers }: BuiltIns): Pro
   for (const name of Object.keys(draft.get(['engines']) ?? {})) {
     const use = draft.get(['engines', name, 'use']);
     if (typeof use !== 'string' || !engines.has(use)) continue;
-    const { definition } = await loadEngine(builtInUse('engine', use), { from: '.', table: engines });
+    const { definition } = await loadEngine(use, { from: '.', table: engines });
     known.push(...variablesOf(schemaOf(definition.configSchema, COMMON_ENGINE_SETTINGS), ['engines', name]));
   }
   for (const name of brokers.keys()) {
-    const { definition } = await loadBroker(builtInUse('broker', name), { from: '.', table: brokers });
+    const { definition } = await loadBroker(name, { from: '.', table: brokers });
     known.push(...variablesOf(schemaOf(definition.configSchema, COMMON_BROKER_SETTINGS), ['brokers', name]));
   }
   return known;

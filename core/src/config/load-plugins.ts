@@ -3,7 +3,6 @@
 import { loadBroker, loadEngine, type PluginTable } from '../guard/plugin/load.ts';
 import { RobustError } from '../runtime/errors.ts';
 import type { JsonSchema } from '../runtime/json-schema.ts';
-import { type CheckedSettings, choosePlugin } from './choose-plugin.ts';
 import type { ConfiguredBroker, ConfiguredEngine, CoreValues } from './config.ts';
 import { Draft, dotted, isObject, type Json, type Path, valueIssue } from './draft.ts';
 import { inferUnits } from './infer-units.ts';
@@ -17,6 +16,11 @@ interface Plugins extends Folders {
   readonly table: PluginTable;
 }
 
+interface CheckedSettings {
+  readonly config: Record<string, unknown>;
+  readonly issues: readonly ConfigIssue[];
+}
+
 export async function loadEngines(
   draft: Draft,
   values: CoreValues,
@@ -26,17 +30,13 @@ export async function loadEngines(
   const issues: ConfigIssue[] = [];
   for (const name of Object.keys(values.engines)) {
     const path: Path = ['engines', name];
-    const found = await choosePlugin(draft, {
-      kind: 'engine',
-      name,
-      use: String(draft.get([...path, 'use'])),
-      table: plugins.table,
-      load: (use) => withConfigLocation(draft, [...path, 'use'], () => loadEngine(use, plugins)),
-      check: (target, definition) => checkSettings(target, path, definition, COMMON_ENGINE_SETTINGS, plugins),
-    });
-    rejectDuplicateNames(loaded, found.chosen);
-    issues.push(...found.issues);
-    loaded.push(found.chosen);
+    const use = String(draft.get([...path, 'use']));
+    const { definition, source } = await withConfigLocation(draft, [...path, 'use'], () => loadEngine(use, plugins));
+    const checked = checkSettings(draft, path, definition, COMMON_ENGINE_SETTINGS, plugins);
+    const engine = { name, use, definition, source, config: checked.config };
+    rejectDuplicateNames(loaded, engine);
+    issues.push(...checked.issues);
+    loaded.push(engine);
   }
   return { engines: loaded, issues };
 }
@@ -47,23 +47,12 @@ export async function loadTemplates(draft: Draft, values: CoreValues, plugins: P
   for (const [name, { use }] of Object.entries(values.engineTemplates ?? {})) {
     const path: Path = ['engineTemplates', name];
     const given = Object.keys(draft.get(path) ?? {});
-    const { chosen, issues } = await choosePlugin(draft, {
-      kind: 'engine',
-      name,
-      use,
-      table: plugins.table,
-      load: (wanted) => withConfigLocation(draft, [...path, 'use'], () => loadEngine(wanted, plugins)),
-      check(target, definition) {
-        const optional = { configSchema: { ...definition.configSchema, required: [] } };
-        const { config, issues: found } = checkSettings(target, path, optional, COMMON_ENGINE_SETTINGS, plugins);
-        return {
-          config: Object.fromEntries(Object.entries(config).filter(([key]) => given.includes(key))),
-          issues: found,
-        };
-      },
-    });
-    failOn(issues);
-    loaded.push(chosen);
+    const { definition, source } = await withConfigLocation(draft, [...path, 'use'], () => loadEngine(use, plugins));
+    const optional = { configSchema: { ...definition.configSchema, required: [] } };
+    const checked = checkSettings(draft, path, optional, COMMON_ENGINE_SETTINGS, plugins);
+    failOn(checked.issues);
+    const config = Object.fromEntries(Object.entries(checked.config).filter(([key]) => given.includes(key)));
+    loaded.push({ name, use, definition, source, config });
   }
   return loaded;
 }
@@ -85,17 +74,12 @@ export async function loadBrokers(draft: Draft, values: CoreValues, plugins: Plu
   for (const [name, { use = name, enabled }] of Object.entries(values.brokers)) {
     if (!enabled) continue;
     const path: Path = ['brokers', name];
-    const found = await choosePlugin(draft, {
-      kind: 'broker',
-      name,
-      use,
-      table: plugins.table,
-      load: (wanted) => withConfigLocation(draft, path, () => loadBroker(wanted, plugins)),
-      check: (target, definition) => checkSettings(target, path, definition, COMMON_BROKER_SETTINGS, plugins),
-    });
-    rejectDuplicateNames(loaded, found.chosen);
-    issues.push(...found.issues);
-    loaded.push(found.chosen);
+    const { definition, source } = await withConfigLocation(draft, path, () => loadBroker(use, plugins));
+    const checked = checkSettings(draft, path, definition, COMMON_BROKER_SETTINGS, plugins);
+    const broker = { name, use, definition, source, config: checked.config };
+    rejectDuplicateNames(loaded, broker);
+    issues.push(...checked.issues);
+    loaded.push(broker);
   }
   failOn(issues);
   return loaded;

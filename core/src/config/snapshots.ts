@@ -24,7 +24,7 @@ export function snapshotIssues(
   if (engine === undefined) return [];
   if (dir !== undefined) return issue('engine', 'snapshots.dir is also set', 'Set one of the two');
   const snapshotEngines = engines
-    .filter(({ definition, clash }) => (definition.openBlobs ?? clash?.builtIn?.definition.openBlobs) !== undefined)
+    .filter(({ definition }) => definition.openBlobs !== undefined)
     .map(({ name }) => name);
   if (snapshotEngines.includes(engine)) return [];
   const hint =

@@ -1,6 +1,5 @@
 /** Like `../internal.ts`, for code that loads the YAML parser and the schema validator. Not public API. */
 
-export type { NameClash } from '../config/config.ts';
 export { isObject } from '../config/draft.ts';
 export { isPathSchema } from '../config/formats.ts';
 export { failOn } from '../config/issue.ts';

@@ -113,7 +113,7 @@ export function describeFailure(
 export function notFound(request: FastifyRequest, reply: FastifyReply): FastifyReply {
   const body: ErrorBody = {
     code: 'NOT_FOUND',
-    message: `there is no ${request.method} ${request.originalUrl.split('?')[0]?.slice(0, 200)}`,
+    message: `there is no ${request.method} ${request.url.split('?')[0]?.slice(0, 200)}`,
     hint: 'GET /openapi.json lists the available routes',
   };
   return reply.code(404).send(body);

@@ -28,9 +28,6 @@ export const DELETED_TOPICS: string = '/api/v1/deleted-topics';
 export const TOPIC_SETTINGS: string = '/api/v1/topic-settings';
 export const USAGE: string = '/api/v1/usage';
 
-/** With this header, a request reaches the built-in route even if a plug-in has a route that matches it. */
-export const BUILT_IN_ROUTE = { name: 'robust-route', value: 'built-in' } as const;
-
 /** `TOPIC:dead` names the dead letters that HTTP queues keep for a topic without a dead-letter topic. */
 export const BUILT_IN_LETTERS_SUFFIX = ':dead';
 

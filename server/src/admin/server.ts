@@ -8,7 +8,7 @@ import Fastify, { type FastifyInstance } from 'fastify';
 import { auditChanges } from './audit-changes.ts';
 import { authenticateClients } from './authenticate.ts';
 import { limitBodies } from './bodies.ts';
-import { brokerRoutes, routedUrl, withBrokerPaths } from './broker-routes.ts';
+import { brokerRoutes, withBrokerPaths } from './broker-routes.ts';
 import { BrowserGuard } from './browser-guard.ts';
 import { checkRequests } from './check-requests.ts';
 import { listenAt } from './connections.ts';
@@ -64,7 +64,6 @@ export class AdminServer {
       keepAliveTimeout: 30_000,
       // bodies are checked by the settings validator, so Fastify need not load its own compilers
       schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
-      rewriteUrl: (request) => routedUrl(routes, request),
       routerOptions: { maxParamLength: 512 },
       frameworkErrors: (error, request, reply) => sendError(error, request, reply, parts.logger),
     });
@@ -88,7 +87,7 @@ export class AdminServer {
     });
     healthRoutes(this.#app, context);
     addFeatures(this.#app, context);
-    brokerRoutes(this.#app, routes);
+    brokerRoutes(this.#app, context);
     this.#app.get('/openapi.json', { config: { isPublic: true } }, async () =>
       openApi(parts.status().version, withBrokerPaths(paths, routes)),
     );

@@ -1,6 +1,5 @@
 import type { IncomingMessage } from 'node:http';
 import { RobustError, redactUrl } from '@robustmq/core/internal/cli';
-import { BUILT_IN_ROUTE } from '../admin/paths.ts';
 import type { Call } from './command.ts';
 
 const DEFAULT_URL = 'http://127.0.0.1:9644';
@@ -60,7 +59,6 @@ export class AdminClient {
       const payload = body === undefined ? undefined : JSON.stringify(body);
       const headers = {
         ...this.#headers,
-        [BUILT_IN_ROUTE.name]: BUILT_IN_ROUTE.value,
         ...(payload !== undefined && {
           'content-type': 'application/json',
           'content-length': Buffer.byteLength(payload),

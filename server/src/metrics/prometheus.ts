@@ -7,6 +7,7 @@ import {
   type Metrics,
   Pace,
   type Resource,
+  RobustError,
   silentLogger,
   systemClock,
 } from '@robustmq/core';
@@ -33,8 +34,8 @@ export class PrometheusMetrics implements Metrics {
   readonly #registry = new Registry();
   readonly #families = new Map<string, Family>();
   readonly #refreshes: (() => Promise<void>)[] = [];
-  /** The families of built-in metrics that have given their name up to a plug-in, by that name. */
-  readonly #displaced = new Map<string, Family>();
+  /** By the name of the metric. */
+  readonly #clashes = new Map<string, RobustError>();
   readonly #clock: Clock;
   readonly #logger: Logger;
 
@@ -43,13 +44,11 @@ export class PrometheusMetrics implements Metrics {
     this.#logger = logger;
   }
 
-  /**
-   * The metrics of a plug-in. They share a family with built-in metrics of the same name where they can. Otherwise the
-   * plug-in keeps the name, and the built-in family gets `builtin_` after its prefix.
-   */
-  forPlugIn(): Metrics {
+  /** The metrics as a plug-in gets them, so that a clash can name it. A built-in gets this object itself. */
+  of(plugIn: string | undefined): Metrics {
+    if (plugIn === undefined) return this;
     const series = <S extends Series>(name: string, help: string, type: MetricType, labels: Labels, make: () => S): S =>
-      this.#series({ name, help, type, isOfPlugIn: true }, labels, make);
+      this.#series({ name, help, type, plugIn }, labels, make);
     return {
       counter: (name, help, labels = {}) => series(name, help, 'counter', labels, () => new CounterSeries()),
       gauge: (name, help, read, labels = {}) => {
@@ -58,6 +57,16 @@ export class PrometheusMetrics implements Metrics {
       histogram: (name, help, buckets, labels = {}) =>
         series(name, help, 'histogram', labels, () => new HistogramSeries(buckets)),
     };
+  }
+
+  /**
+   * Registering a metric that clashes does not throw, because it may happen while a request is served. The clash is
+   * logged, and the later of the two is not exported.
+   * @throws PLUGIN_NAME_CLASH if that has happened
+   */
+  refuseClashes(): void {
+    const [first] = this.#clashes.values();
+    if (first !== undefined) throw first;
   }
 
   /** Adds the process metrics: memory, CPU, garbage collection, event loop lag. */
@@ -69,11 +78,11 @@ export class PrometheusMetrics implements Metrics {
   }
 
   counter(name: string, help: string, labels: Labels = {}): Counter {
-    return this.#series({ name, help, type: 'counter', isOfPlugIn: false }, labels, () => new CounterSeries());
+    return this.#series({ name, help, type: 'counter' }, labels, () => new CounterSeries());
   }
 
   gauge(name: string, help: string, read: () => number, labels: Labels = {}): void {
-    this.#series({ name, help, type: 'gauge', isOfPlugIn: false }, labels, () => new GaugeSeries(read)).read = read;
+    this.#series({ name, help, type: 'gauge' }, labels, () => new GaugeSeries(read)).read = read;
   }
 
   /** Registers a gauge whose series come and go. `read` returns all current series on each scrape. */
@@ -87,17 +96,13 @@ export class PrometheusMetrics implements Metrics {
   }
 
   histogram(name: string, help: string, buckets: readonly number[], labels: Labels = {}): Histogram {
-    return this.#series(
-      { name, help, type: 'histogram', isOfPlugIn: false },
-      labels,
-      () => new HistogramSeries(buckets),
-    );
+    return this.#series({ name, help, type: 'histogram' }, labels, () => new HistogramSeries(buckets));
   }
 
   /** Sums a counter or gauge by the values of one label. Series without that label are summed under `''`. */
   sums(name: string, label = ''): Map<string, number> {
     const sums = new Map<string, number>();
-    for (const { labels, series } of (this.#displaced.get(name) ?? this.#families.get(name))?.series.values() ?? []) {
+    for (const { labels, series } of this.#families.get(name)?.series.values() ?? []) {
       const key = labels[label] ?? '';
       for (const { value } of series.samples(name, labels)) sums.set(key, (sums.get(key) ?? 0) + value);
     }
@@ -106,7 +111,7 @@ export class PrometheusMetrics implements Metrics {
 
   /** Removes some series of a built-in family. */
   remove(name: string, matches: (labels: Labels) => boolean): void {
-    const series = (this.#displaced.get(name) ?? this.#families.get(name))?.series;
+    const series = this.#families.get(name)?.series;
     for (const [key, { labels }] of series ?? []) if (matches(labels)) series?.delete(key);
   }
 
@@ -140,15 +145,21 @@ export class PrometheusMetrics implements Metrics {
   }
 
   #addChanging(name: string, help: string, type: MetricType, read: () => Promise<readonly Sample[]>): void {
-    const wanted = { name, help, type, isOfPlugIn: false };
-    const ofPlugIn = this.#families.get(name)?.declaredBy(true);
-    (ofPlugIn === undefined ? this.#register(wanted) : this.#displace(wanted, ofPlugIn)).read = read;
+    const wanted = { name, help, type };
+    const known = this.#families.get(name)?.declaration;
+    if (known?.plugIn === undefined) this.#register(wanted).read = read;
+    else this.#reportClash(wanted, known);
   }
 
   #series<S extends Series>(wanted: Declaration, labels: Labels, make: () => S): S {
     const { name, type } = wanted;
     const key = JSON.stringify(Object.entries(labels).toSorted());
-    const family = this.#familyFor(wanted, key);
+    const other = this.#clashOf(wanted, key);
+    if (other !== undefined) {
+      this.#reportClash(wanted, other);
+      return make();
+    }
+    const family = this.#families.get(name) ?? this.#register(wanted);
     if (family.type !== type) throw new Error(`metric ${name} is registered as both a ${family.type} and a ${type}`);
     const known = family.series.get(key);
     // each name has one type, so an existing series has the class that `make` creates
@@ -158,34 +169,26 @@ export class PrometheusMetrics implements Metrics {
     return series;
   }
 
-  #familyFor(wanted: Declaration, key: string): Family {
-    const { name, isOfPlugIn } = wanted;
-    const displaced = this.#displaced.get(name);
-    if (displaced !== undefined && !isOfPlugIn) return displaced;
-    const family = this.#families.get(name) ?? this.#register(wanted);
-    const other = family.conflictsWith(wanted, key) ? family.declaredBy(!isOfPlugIn) : undefined;
-    if (other === undefined) return family;
-    if (!isOfPlugIn) return this.#displace(wanted, other);
-    this.#displace(other, family.declaredBy(true) ?? wanted);
-    return this.#familyFor(wanted, key);
+  /**
+   * Plug-ins use the same libraries as the built-ins. They may therefore add series to a family of the same type, and
+   * share a series that has the same help.
+   */
+  #clashOf({ name, help, type, plugIn }: Declaration, key: string): Pick<Declaration, 'plugIn'> | undefined {
+    const family = this.#families.get(name);
+    // the process metrics have no family
+    if (family === undefined) return this.#registry.getSingleMetric(name) && {};
+    if (family.read !== undefined || family.type !== type)
+      return family.declaration.plugIn === plugIn ? undefined : family.declaration;
+    const known = family.series.get(key)?.declaration;
+    return known?.plugIn === plugIn || known?.help === help ? undefined : known;
   }
 
-  /** Splits a family into that of the plug-ins and that of the built-ins. @returns the latter */
-  #displace(builtIn: Declaration, plugIn: Declaration): Family {
-    const { name } = builtIn;
-    const shared = this.#families.get(name);
-    this.#registry.removeSingleMetric(name);
-    const kept = this.#register(plugIn);
-    const moved = this.#register({ ...builtIn, name: name.replace(/^(robust_)?/, '$1builtin_') });
-    moved.read = shared?.read;
-    for (const [key, entry] of shared?.series ?? [])
-      (entry.declaration.isOfPlugIn ? kept : moved).series.set(key, entry);
-    this.#displaced.set(name, moved);
-    this.#logger.warn(
-      {},
-      `a plug-in and a built-in both have a metric ${name}: the plug-in keeps the name, and the built-in's is ${moved.name}`,
-    );
-    return moved;
+  #reportClash({ name, plugIn }: Declaration, other: Pick<Declaration, 'plugIn'>): void {
+    if (this.#clashes.has(name)) return;
+    const message = `the metric ${name} is registered by both ${other.plugIn ?? 'the server'} and ${plugIn ?? 'the server'}`;
+    const hint = 'The plug-in must rename its metric. Upgrade it, or remove it from the configuration';
+    this.#clashes.set(name, new RobustError('PLUGIN_NAME_CLASH', message, { hint }));
+    this.#logger.error({ code: 'PLUGIN_NAME_CLASH', hint }, message);
   }
 
   #register(declaration: Declaration): Family {
@@ -203,7 +206,8 @@ interface Declaration {
   readonly name: string;
   readonly help: string;
   readonly type: MetricType;
-  readonly isOfPlugIn: boolean;
+  /** Absent for a built-in metric. */
+  readonly plugIn?: string;
 }
 
 class Family {
@@ -211,6 +215,8 @@ class Family {
   readonly help: string;
   readonly type: MetricType;
   readonly aggregator = 'sum';
+  /** The first one. */
+  readonly declaration: Declaration;
   readonly series: Map<
     string,
     { readonly labels: Labels; readonly series: Series; readonly declaration: Declaration }
@@ -218,24 +224,11 @@ class Family {
   /** Set for a built-in family whose series come and go. */
   read: (() => Promise<readonly Sample[]>) | undefined;
 
-  constructor({ name, help, type }: Declaration) {
-    this.name = name;
-    this.help = help;
-    this.type = type;
-  }
-
-  /** A declaration by a plug-in, or by a built-in. */
-  declaredBy(isOfPlugIn: boolean): Declaration | undefined {
-    const { name, help, type, read } = this;
-    if (read !== undefined) return isOfPlugIn ? undefined : { name, help, type, isOfPlugIn };
-    return [...this.series.values()].find(({ declaration }) => declaration.isOfPlugIn === isOfPlugIn)?.declaration;
-  }
-
-  /** A series with the same help is no conflict: the plug-in then uses the same library as the built-in. */
-  conflictsWith({ help, type, isOfPlugIn }: Declaration, key: string): boolean {
-    if (this.read !== undefined || this.type !== type) return true;
-    const known = this.series.get(key)?.declaration;
-    return known !== undefined && known.isOfPlugIn !== isOfPlugIn && known.help !== help;
+  constructor(declaration: Declaration) {
+    this.name = declaration.name;
+    this.help = declaration.help;
+    this.type = declaration.type;
+    this.declaration = declaration;
   }
 
   async get(isVisible: (resource: Resource) => boolean = () => true): Promise<object> {

@@ -12,7 +12,6 @@ export function createsBridge({ definition, config }: Broker): boolean {
   return definition.name === 'mqtt' && config.amqpVirtualHost !== undefined;
 }
 
-/** Also true while it is undecided whether the entry gets the built-in or a plug-in of that name. */
-export function isAmqp({ definition, source, clash }: Broker): boolean {
-  return definition.name === 'amqp' && (source === 'first-party' || clash?.builtIn !== undefined);
+export function isAmqp({ definition, source }: Broker): boolean {
+  return definition.name === 'amqp' && source === 'first-party';
 }

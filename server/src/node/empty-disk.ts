@@ -21,7 +21,7 @@ export async function refuseSecondCluster(config: Config, world: MetaDependencie
   if ((await hasFiles(data.metaDir)) || (await isRaftMember(data.raftDir))) return;
   // a returned volume keeps its records until it has rejoined
   if (begin === undefined && (meta.addrs ?? []).length > 0 && (await pendingSetAsides(config.data)).length > 0) return;
-  const journalDir = config.engines.find((engine) => isJournal(engine.clash?.builtIn ?? engine))?.config.dir;
+  const journalDir = config.engines.find(isJournal)?.config.dir;
   const leftover = await leftoverClusterDataError(config.data, typeof journalDir === 'string' ? journalDir : undefined);
   if (leftover !== undefined) throw leftover;
   if (begin !== undefined || (meta.addrs ?? []).length > 0) return;

@@ -21,7 +21,6 @@ import { COMMIT } from '../commit.ts';
 import { addMemoryMetrics } from '../memory/memory-account.ts';
 import { MemoryPlan } from '../memory/memory-plan.ts';
 import { PrometheusMetrics } from '../metrics/prometheus.ts';
-import { isBuiltIn } from '../plugins/owners.ts';
 import { RouteTable } from '../plugins/route-table.ts';
 import { VERSION } from '../version.ts';
 import type { NodeEngine } from './engine-facts.ts';
@@ -53,8 +52,7 @@ export interface NodeWorld {
 
 /** The state shared by the steps of a node's startup, including the components that they have opened so far. */
 export class NodeParts {
-  /** Replaced once Meta is open, when the owners of its instances are known. */
-  config: Config;
+  readonly config: Config;
   readonly world: NodeWorld;
   readonly machineClock: Clock;
   readonly random: Random;
@@ -73,7 +71,7 @@ export class NodeParts {
   readonly brokers: Broker[] = [];
   /** The ports that plug-in brokers have opened. */
   readonly plugInPorts: ClientPort[] = [];
-  readonly routes: RouteTable;
+  readonly routes: RouteTable = new RouteTable();
   readonly nodeEngines: NodeEngine[] = [];
   readonly services: Services = new Services();
   readonly featureSteps: FeatureSteps[] = [];
@@ -109,7 +107,6 @@ export class NodeParts {
     this.signal = world.signal ?? this.expedite.signal;
     this.steps = new StartSteps({ clock, logger, signal: this.signal, onStep: (what) => (this.readiness.step = what) });
     this.shutdown = new Shutdown({ clock, logger, drainTimeoutMs: config.node.drainTimeoutMs });
-    this.routes = new RouteTable(config.brokers.filter((broker) => !isBuiltIn(broker)).map(({ name }) => name));
     this.nodeId = config.node.id;
   }
 

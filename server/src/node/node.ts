@@ -7,7 +7,7 @@ import { AddedEngines, refuseNameClash } from '../features/engines/added-engines
 import { EngineChanges } from '../features/engines/engine-changes.ts';
 import { followAddedEngines } from '../features/engines/rows.ts';
 import { nodeFeatures } from '../features/registry.ts';
-import { clashWarnings, withOwners } from '../plugins/name-clashes.ts';
+import { recordEngineOwners } from '../stored/unrecorded-owners.ts';
 import { refuseUnusable } from './config-issues.ts';
 import { handOverShards } from './hand-over.ts';
 import { isJournalInUse, journalOf, wantsJournal, withJournal } from './journal.ts';
@@ -77,20 +77,8 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   }
   const rows = await steps.run('added engine instances', () => followAddedEngines(common));
   parts.shutdown.addStorageClient('the watch of added engine instances', () => rows.close());
-  const settleClashes = (given: Config): Promise<Config> =>
-    withOwners(given, {
-      meta,
-      wasPublic: local.data.wasPublic,
-      instancesOf: (template) =>
-        [...rows.current.instances, ...rows.current.removed].flatMap((one) =>
-          one.template === template ? one.name : [],
-        ),
-    });
-  const config = await steps.run('the owners of instances', () => settleClashes(parts.config));
-  // a built-in that takes the place of a plug-in has other settings
-  if (clashWarnings(config).length > 0) await refuseUnusable(config);
-  parts.config = config;
-  for (const warning of clashWarnings(config)) logger.warn({}, warning);
+  const { config } = parts;
+  await steps.run('the owners of instances', () => recordEngineOwners(common, config.engines, local.data.wasPublic));
   refuseNameClash(config, rows.current);
   const isInCluster = parts.member !== undefined || config.meta.use === 'etcd';
   const hasJournal = isInCluster && (wantsJournal(config) || (await steps.run('meta', () => isJournalInUse(meta))));
@@ -156,7 +144,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
     reload: (given) =>
       engines.exclusively(async () => {
         parts.secrets.add(given);
-        const now = withClusterDefaults(await settleClashes(given));
+        const now = withClusterDefaults(given);
         const needRestart = await reload({ started: config, storage, engines: added, steps: reloadSteps }, now);
         for (const feature of parts.featureSteps) feature.reloaded?.();
         return needRestart;

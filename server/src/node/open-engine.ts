@@ -21,7 +21,7 @@ export async function openEngine(
   usage: TopicUsage,
 ): Promise<OpenEngineInstance> {
   const dir = data.engineDir(engine.name);
-  await claimInstance(common, 'engine', engine, data.wasPublic);
+  await claimInstance(common, 'engine', engine);
   await refuseMissingStore(engine, common);
   await makeEngineDir(dir);
   if (engine.source === 'first-party' && typeof engine.config.dir === 'string')

@@ -7,7 +7,7 @@ import type { Config } from '@robustmq/core/config';
 import { exposedPorts, type InternalStorage, scopedMeta } from '@robustmq/core/internal';
 import { failOn } from '@robustmq/core/internal/config';
 import { reportingAuthorizer } from '../features/access/reporting-authorizer.ts';
-import { claimInstance, isBuiltIn } from '../plugins/owners.ts';
+import { claimInstance, isBuiltIn, plugInName } from '../plugins/owners.ts';
 import { inOpeningOrder } from './broker-order.ts';
 import type { NodeContext } from './feature-steps.ts';
 import { serveQuorum } from './meta-quorum.ts';
@@ -33,10 +33,11 @@ export async function startBrokers(parts: NodeParts, given: BrokerParts): Promis
   const { config, logger, readiness, steps, shutdown, brokers, links } = parts;
   const quorum = serveQuorum(parts, common.meta);
   for (const broker of inOpeningOrder(config.brokers)) {
+    const plugIn = plugInName('broker', broker);
     const ctx = {
       ...common,
       meta: scopedMeta(common.meta, `brokers/${broker.name}/`),
-      metrics: isBuiltIn(broker) ? common.metrics : common.metrics.forPlugIn(),
+      metrics: common.metrics.of(plugIn),
       storage,
       node,
       ...(links !== undefined && { nodes: links.nodes }),
@@ -54,12 +55,12 @@ export async function startBrokers(parts: NodeParts, given: BrokerParts): Promis
     });
     brokers.push(running);
     readiness.warningSources.push(() => running.statusWarnings?.() ?? []);
-    parts.routes.add(broker.name, isBuiltIn(broker), running);
     shutdown.addStorageClient(`broker ${broker.name}`, () => running.close());
+    parts.routes.add(running, plugIn);
     if (!isBuiltIn(broker)) parts.plugInPorts.push(...plugInPorts(broker, running.listeners()));
     failOn(exposedPorts(config.draft, config.access, parts.plugInPorts));
   }
-  for (const warning of parts.routes.clashWarnings()) logger.warn({}, warning);
+  common.metrics.refuseClashes();
   await steps.run('the other nodes', () =>
     storage.announce(
       parts.listeners().filter(({ setting }) => setting !== 'admin.port' && setting !== 'meta.port'),

@@ -14,7 +14,7 @@ import {
 } from '@robustmq/core/internal';
 import { COMMIT } from '../commit.ts';
 import { unregisterPools } from '../memory/memory-account.ts';
-import { isBuiltIn } from '../plugins/owners.ts';
+import { isBuiltIn, plugInName } from '../plugins/owners.ts';
 import { VERSION } from '../version.ts';
 import { clusterSecretOf } from './cluster-id.ts';
 import type { DataDirectory } from './data-directory.ts';
@@ -80,7 +80,7 @@ export async function startEngines(
     list: nodeEngines,
     dirOf: (name) => data.engineDir(name),
     open: (engine, currentConfig) => {
-      const own = isBuiltIn(engine) ? metrics : metrics.forPlugIn();
+      const own = metrics.of(plugInName('engine', engine));
       const sized = parts.memoryPlan.sized('engines', engine);
       const open = (more: WalEndContext): Promise<OpenEngineInstance> =>
         openEngine(sized, data, { ...common, ...identity, ...more, metrics: own, currentConfig }, usage);

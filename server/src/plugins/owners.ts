@@ -1,80 +1,62 @@
-/**
- * Records in Meta whether an instance belongs to a built-in or to a plug-in, because both may have the same name.
- * Earlier releases ignore these rows.
- */
-import { type Meta, type Random, rowCodec, StorageError } from '@robustmq/core';
+/** Keeps the data of a plug-in from the built-in of the same name, and the reverse. */
+import { type Meta, type Random, StorageError } from '@robustmq/core';
 import type { ConfiguredBroker, ConfiguredEngine } from '@robustmq/core/config';
 import { builtInUse, isReservedName, type PluginKind } from '@robustmq/core/internal';
-import { type Instance, inferOwner, mayShareFormat, type Owner, storesData } from './unrecorded-owners.ts';
+import { mayOpenUncertain, recordInferredOwner } from '../stored/unrecorded-owners.ts';
+import { type Instance, type Owner, type OwnerContext, readOwner, storesData, writeOwner } from './owner-rows.ts';
 
-export type Configured = ConfiguredEngine | ConfiguredBroker;
-
-const codec = rowCodec<Owner>('w', 1, ({ isBuiltIn, isCertain }) => {
-  if (typeof isBuiltIn !== 'boolean' || typeof isCertain !== 'boolean') throw new Error('a field is missing');
-  return { isBuiltIn, isCertain };
-});
+type Configured = ConfiguredEngine | ConfiguredBroker;
 
 export function isBuiltIn({ source }: Pick<Configured, 'source'>): boolean {
   return source === 'first-party';
 }
 
-/** Undefined for a new instance. */
-export async function ownerOf(meta: Meta, instance: Instance): Promise<Owner | undefined> {
-  const entry = await meta.get(keyOf(instance));
-  return entry === undefined ? await inferOwner(meta, instance) : codec.decode(entry.value, entry.key);
+/** How errors name a plug-in, such as `the broker stomp (package robust-broker-stomp)`. Undefined for a built-in. */
+export function plugInName(kind: PluginKind, configured: Configured): string | undefined {
+  return isBuiltIn(configured) ? undefined : `the ${kind} ${configured.definition.name} (${configured.source})`;
 }
 
 /**
  * Call it before the instance opens. An instance that has stored nothing may change its owner.
  * @throws INSTANCE_CHANGED if its data belongs to the other engine or broker of that name
  */
-export async function claimInstance(
-  { meta, random }: { readonly meta: Meta; readonly random: Random },
-  kind: PluginKind,
-  configured: Configured,
-  wasPublic = false,
-): Promise<void> {
-  const instance = { kind, name: configured.name, type: configured.definition.name, wasPublic };
+export async function claimInstance(context: OwnerContext, kind: PluginKind, configured: Configured): Promise<void> {
+  const instance = { kind, name: configured.name, type: configured.definition.name };
   if (isReservedName(kind, instance.type)) return;
-  const key = keyOf(instance);
-  const wanted = isBuiltIn(configured);
+  await recordInferredOwner(context, instance);
   for (;;) {
-    const entry = await meta.get(key);
-    const known = entry === undefined ? await inferOwner(meta, instance) : codec.decode(entry.value, key);
-    if (entry !== undefined && known?.isBuiltIn === wanted) return;
-    if (known !== undefined && (await storesData(meta, instance))) {
-      const isChosen = entry === undefined || configured.use !== instance.type;
-      const isAccepted = known.isCertain
-        ? known.isBuiltIn === wanted
-        : mayShareFormat(configured.definition) && (known.isBuiltIn === wanted || isChosen);
-      if (!isAccepted) throw ownerChangedError(instance, configured);
-    }
-    const value = codec.encode({ isBuiltIn: wanted, isCertain: known?.isCertain ?? true });
-    const guards = [{ key, revision: entry?.revision ?? 0 }];
-    if ((await meta.commit({ id: random.uuid(), guards, puts: [{ key, value }] })).ok) return;
+    const { owner, revision } = await readOwner(context.meta, instance);
+    if (owner !== undefined && !mayOpen(owner, configured) && (await storesData(context.meta, instance)))
+      throw ownerChangedError(instance, owner, configured);
+    const claimed = { isBuiltIn: isBuiltIn(configured), isCertain: owner?.isCertain ?? true };
+    if (owner?.isBuiltIn === claimed.isBuiltIn || (await writeOwner(context, instance, claimed, revision))) return;
   }
 }
 
 /** Records the owner of an instance whose rows a restore has just written. */
 export async function recordRestoredEngine(meta: Meta, random: Random, engine: ConfiguredEngine): Promise<void> {
-  const type = engine.definition.name;
-  if (isReservedName('engine', type)) return;
-  const value = codec.encode({ isBuiltIn: isBuiltIn(engine), isCertain: true });
-  await meta.commit({ id: random.uuid(), puts: [{ key: keyOf({ kind: 'engine', name: engine.name, type }), value }] });
+  const instance: Instance = { kind: 'engine', name: engine.name, type: engine.definition.name };
+  if (isReservedName('engine', instance.type)) return;
+  await writeOwner({ meta, random }, instance, { isBuiltIn: isBuiltIn(engine), isCertain: true });
 }
 
-/** A snapshot includes the rows of brokers, but not those of engines. The same goes for their owners. */
-function keyOf({ kind, name, type }: Instance): string {
-  return `${kind === 'engine' ? 'cluster/engine-owners' : 'broker-owners'}/${name}/${type}`;
+function mayOpen(owner: Owner, configured: Configured): boolean {
+  return owner.isCertain ? owner.isBuiltIn === isBuiltIn(configured) : mayOpenUncertain(owner, configured);
 }
 
-function ownerChangedError({ kind, name, type }: Instance, configured: Configured): StorageError {
-  const [owner, other] = isBuiltIn(configured) ? ['a plug-in', 'the built-in'] : ['the built-in', 'a plug-in'];
-  const remedy = isBuiltIn(configured)
-    ? `Install the plug-in, and set use to ${configured.clash?.plugIn ?? 'its package or path'}`
-    : `Set use to "${builtInUse(kind, type)}"`;
-  return new StorageError('INSTANCE_CHANGED', `Its data belongs to ${owner} ${type}, but the config selects ${other}`, {
-    where: `${kind} instance ${name}`,
-    hint: `${remedy}. To use both, configure a second instance with another name`,
-  });
+function ownerChangedError({ kind, name, type }: Instance, owner: Owner, configured: Configured): StorageError {
+  const [stored, selected] = isBuiltIn(configured) ? ['a plug-in', 'the built-in'] : ['the built-in', 'a plug-in'];
+  const toPlugIn = `Write \`use: robust-${kind}-${type}\`, or the plug-in's path if that is not the name of its package`;
+  const toBuiltIn = `\`use: ${owner.isCertain ? type : `"${builtInUse(kind, type)}"`}\``;
+  const remedies = isBuiltIn(configured)
+    ? [toPlugIn, ...(owner.isCertain ? [] : [`If you know that the built-in stored it, write ${toBuiltIn}`])]
+    : [`Write ${toBuiltIn}`];
+  return new StorageError(
+    'INSTANCE_CHANGED',
+    `Its data belongs to ${stored} ${type}, but the config selects ${selected}`,
+    {
+      where: `${kind} instance ${name}`,
+      hint: [...remedies, 'To use both, configure a second instance with another name'].join('. '),
+    },
+  );
 }

@@ -1,113 +1,65 @@
-/**
- * Decides whether a plug-in or a built-in answers a request under /api. A plug-in's route comes before every built-in
- * route except the reserved ones.
- */
-import type { Broker, HttpRoute } from '@robustmq/core';
-import { BUILT_IN_ROUTE } from '../admin/paths.ts';
-import { type Pattern, RESERVED_ADMIN_ROUTES, RESERVED_BROKER_ROUTES } from './reserved-routes.ts';
+/** The routes of the admin port. It refuses a plug-in's route that would share requests with another route. */
+import { type Broker, type HttpRoute, RobustError } from '@robustmq/core';
 
-interface BrokerRoute {
-  readonly isBuiltIn: boolean;
-  readonly route: HttpRoute;
+interface Pattern {
+  readonly method: string;
+  /** A segment in braces matches any segment. */
+  readonly path: string;
 }
 
-const MAX_NAMED_ROUTES = 20;
+interface Owned<Route> {
+  readonly route: Route;
+  /** Undefined for a built-in route. */
+  readonly plugIn: string | undefined;
+}
 
 export class RouteTable {
   /** The routes of the Admin API itself. */
   readonly admin: Pattern[] = [];
-  readonly #brokers: { readonly name: string; readonly isBuiltIn: boolean; readonly running: Broker }[] = [];
-  /** The plug-ins whose routes are not known yet. */
-  readonly #opening: Set<string>;
+  readonly #brokers: { readonly running: Broker; readonly plugIn: string | undefined }[] = [];
 
-  constructor(plugIns: readonly string[] = []) {
-    this.#opening = new Set(plugIns);
+  /**
+   * Instances of the same broker have the same routes, and the first one answers.
+   * @throws PLUGIN_NAME_CLASH
+   */
+  add(running: Broker, plugIn: string | undefined): void {
+    const known = [...this.admin.map((route) => ({ route, plugIn: undefined })), ...this.ofBrokers()];
+    for (const route of running.routes ?? []) {
+      const other = known.find((one) => one.plugIn !== plugIn && overlap(route, one.route));
+      if (other !== undefined) throw clashError({ route, plugIn }, other);
+    }
+    this.#brokers.push({ running, plugIn });
   }
 
-  add(name: string, isBuiltIn: boolean, running: Broker): void {
-    this.#brokers.push({ name, isBuiltIn, running });
-    this.#opening.delete(name);
-  }
-
-  /** `unknown` while a plug-in that is still opening may turn out to have the route. */
-  plugInRoute(request: Pattern): HttpRoute | 'unknown' | undefined {
-    if (this.#opening.size === 0 && this.#brokers.every(({ isBuiltIn }) => isBuiltIn)) return undefined;
-    if (!`${request.path}/`.startsWith('/api/') || RESERVED_ADMIN_ROUTES.some((one) => matches(one, request)))
-      return undefined;
-    // between a plug-in and a reserved route of a broker, the order of the brokers decides
-    const first = this.#routes().find(
-      ({ isBuiltIn, route }) => matches(route, request) && (!isBuiltIn || isReserved(route)),
-    );
-    if (first === undefined) return this.#opening.size > 0 ? 'unknown' : undefined;
-    return first.isBuiltIn ? undefined : first.route;
-  }
-
-  builtInRoute(request: Pattern): HttpRoute | undefined {
-    return this.#routes().find(({ isBuiltIn, route }) => isBuiltIn && matches(route, request))?.route;
-  }
-
-  /** The brokers' routes, without those whose requests all go to another route. */
-  reachable(): HttpRoute[] {
-    return this.#routes().flatMap(({ isBuiltIn, route }) =>
-      (isBuiltIn ? this.isHidden(route) : this.#isHiddenByBuiltIn(route)) ? [] : route,
-    );
-  }
-
-  /** Whether a plug-in gets all requests for this built-in route. */
-  isHidden(route: Pattern): boolean {
-    return typeof this.plugInRoute(route) === 'object';
-  }
-
-  /** One line for each plug-in that takes requests from built-in routes. */
-  clashWarnings(): string[] {
-    const routes = this.#routes();
-    const builtIn = [...this.admin, ...routes.flatMap(({ isBuiltIn, route }) => (isBuiltIn ? route : []))];
-    return this.#brokers.flatMap(({ name, isBuiltIn, running }) => {
-      const takesFrom = (own: HttpRoute, other: Pattern): boolean => {
-        const shared = intersection(own, other);
-        const winner = shared && this.plugInRoute(shared);
-        return typeof winner === 'object' && winner.path === own.path;
-      };
-      const taken = (isBuiltIn ? [] : (running.routes ?? [])).filter((own) =>
-        builtIn.some((other) => takesFrom(own, other)),
-      );
-      if (taken.length === 0) return [];
-      const named = taken.slice(0, MAX_NAMED_ROUTES).map(({ method, path }) => `${method} ${path}`);
-      const more = taken.length > named.length ? ` and ${taken.length - named.length} more` : '';
-      return `routes of the plug-in brokers.${name} overlap with built-in routes: ${named.join(', ')}${more}. The plug-in answers them. To reach the built-in route, send the header ${BUILT_IN_ROUTE.name}: ${BUILT_IN_ROUTE.value}`;
-    });
-  }
-
-  #isHiddenByBuiltIn(route: HttpRoute): boolean {
-    return route.path.startsWith('/api/') && this.plugInRoute(route) === undefined;
+  find(request: Pattern): Owned<HttpRoute> | undefined {
+    return this.ofBrokers().find(({ route }) => matches(route, request));
   }
 
   /** A broker's routes may change while it runs. */
-  #routes(): BrokerRoute[] {
-    return this.#brokers.flatMap(({ isBuiltIn, running: { routes = [] } }) =>
-      routes.map((route) => ({ isBuiltIn, route })),
-    );
+  ofBrokers(): Owned<HttpRoute>[] {
+    return this.#brokers.flatMap(({ running: { routes = [] }, plugIn }) => routes.map((route) => ({ route, plugIn })));
   }
 }
 
 function matches(route: Pattern, request: Pattern): boolean {
-  if (route.method !== request.method) return false;
-  const [wanted, given] = [route.path.split('/'), request.path.split('/')];
-  return wanted.length === given.length && wanted.every((part, i) => part.startsWith('{') || part === given[i]);
+  return everySegment(route, request, (wanted, given) => wanted.startsWith('{') || wanted === given);
 }
 
-function isReserved({ method, path }: Pattern): boolean {
-  const shape = path.replaceAll(/\{[^/]*/g, '{}');
-  return RESERVED_BROKER_ROUTES.some((one) => one.method === method && one.path === shape);
+/** Whether some request matches both. */
+function overlap(one: Pattern, other: Pattern): boolean {
+  return everySegment(one, other, (a, b) => a.startsWith('{') || b.startsWith('{') || a === b);
 }
 
-/** The pattern of the requests that match both, if there are any. */
-function intersection(one: Pattern, other: Pattern): Pattern | undefined {
-  const parts = other.path.split('/');
-  const path = one.path
-    .split('/')
-    .map((part, i) => (part.startsWith('{') ? (parts[i] ?? part) : part))
-    .join('/');
-  const shared = { method: one.method, path };
-  return matches(other, shared) ? shared : undefined;
+function everySegment(one: Pattern, other: Pattern, fit: (a: string, b: string) => boolean): boolean {
+  if (one.method !== other.method) return false;
+  const [a, b] = [one.path.split('/'), other.path.split('/')];
+  return a.length === b.length && a.every((segment, i) => fit(segment, b[i] ?? ''));
+}
+
+function clashError(added: Owned<Pattern>, known: Owned<Pattern>): RobustError {
+  const describe = ({ route, plugIn }: Owned<Pattern>): string =>
+    `${route.method} ${route.path} of ${plugIn ?? 'the server'}`;
+  return new RobustError('PLUGIN_NAME_CLASH', `the route ${describe(added)} overlaps with ${describe(known)}`, {
+    hint: 'The plug-in must use another path. Upgrade it, or remove it from the configuration',
+  });
 }

@@ -1,76 +1,82 @@
 import { expect, test } from 'vitest';
-import { RouteTable } from '../../src/plugins/route-table.ts';
-import { run } from '../support/engine-nodes.ts';
+import { freePort } from '../../../test/support/free-port.ts';
 import { urlOf } from '../support/node-fixture.ts';
 import { brokerOf, Site } from './site.ts';
 
-const BUILT_IN = { 'robust-route': 'built-in' };
+const [AMQP, BOARD] = ['brokers.amqp.port=0', 'brokers.board.enabled=true'];
+const OF_BOARD = 'of the broker board (package robust-broker-board)';
 
-async function withRoutes(...lines: string[]) {
-  const site = new Site();
-  const routes = lines.map((line) => {
+function routesOf(...lines: string[]): object[] {
+  return lines.map((line) => {
     const [method, path] = line.split(' ');
     return { method, path, summary: 'own', handle: async ({ params }) => ({ status: 200, body: { own: params } }) };
   });
-  site.install(
-    'robust-broker-board',
-    brokerOf('board', async (ctx) => {
-      ctx.metrics.gauge('robust_disk_used_ratio', 'Of the board', () => 0.25);
-      return { routes };
-    }),
-  );
-  const node = await site.start('brokers.amqp.port=0', 'brokers.board.enabled=true');
-  const send = (method: string, path: string, headers = {}) => fetch(urlOf(node) + path, { method, headers });
-  const own = async (method: string, path: string, headers = {}) =>
-    (await (await send(method, path, headers)).json()).own;
-  return { site, node, send, own };
 }
 
-test('a plug-in keeps its routes and metrics where later built-ins overlap, and a header reaches the built-in', async () => {
-  const { site, node, send, own } = await withRoutes(
-    'DELETE /api/users/{id}',
-    'GET /api/{kind}',
-    'GET /api/v1/{kind}',
-    'GET /api/v1/tables',
-    'PUT /api/boards/{id}',
+function siteWith(open: (ctx) => Promise<object>): Site {
+  const site = new Site();
+  site.install('robust-broker-board', brokerOf('board', open));
+  return site;
+}
+
+test("a plug-in's routes are served and listed beside the built-in ones, and get validateOnly", async () => {
+  const routes = routesOf('DELETE /api/boards/{id}', 'GET /api/v1/topics/{name}/board', 'PUT /api/overview');
+  const node = await siteWith(async () => ({ routes })).start(AMQP, BOARD, 'brokers.second.use=board');
+  const send = (method: string, path: string) => fetch(urlOf(node) + path, { method });
+  const own = async (method: string, path: string) => (await (await send(method, path)).json()).own;
+  expect(await own('DELETE', '/api/boards/a%20b/?validateOnly=true')).toEqual({ id: 'a b' });
+  expect(await own('GET', '/api/v1/topics/orders/board')).toEqual({ name: 'orders' });
+  expect(await own('PUT', '/api/overview')).toEqual({});
+  expect((await send('DELETE', '/api/boards/%zz')).status).toBe(400);
+  expect((await send('DELETE', '/api/users/7?validateOnly=true')).status).toBe(400);
+  expect((await send('GET', '/api/boards/7')).status).toBe(404);
+
+  const { paths } = await (await send('GET', '/openapi.json')).json();
+  expect(paths['/api/overview'].put.summary).toBe('own');
+  expect(paths['/api/overview'].get.summary).not.toBe('own');
+});
+
+test.each([
+  ['GET /api/v1/tables', [BOARD]],
+  ['GET /api/v1/{kind}', [BOARD]],
+  ['GET /api/v1/topics/boards', [BOARD]],
+  ['DELETE /api/users/{id}', [AMQP, BOARD]],
+  ['DELETE /api/users/{id}', [BOARD, AMQP]],
+])('the route %s stops the start with %j', async (route, sets) => {
+  const site = siteWith(async () => ({ routes: routesOf('GET /api/boards/{id}', route) }));
+  await expect(site.start(...sets)).rejects.toMatchObject({
+    code: 'PLUGIN_NAME_CLASH',
+    message: expect.stringContaining(`${route} ${OF_BOARD}`),
+  });
+});
+
+test('a route of another plug-in stops the start', async () => {
+  const open = async () => ({ routes: routesOf('GET /api/boards/{id}') });
+  const site = siteWith(open);
+  site.install('robust-broker-wall', brokerOf('wall', open));
+  await expect(site.start(BOARD, 'brokers.wall.enabled=true')).rejects.toThrow(
+    /of the broker wall .* of the broker board/,
   );
-  expect(await own('DELETE', '/api/users/a%20b')).toEqual({ id: 'a b' });
-  expect(await own('GET', '/api/channels/?x=1')).toEqual({ kind: 'channels' });
-  expect(await own('GET', '/api/v1/tables')).toEqual({ kind: 'tables' });
-  expect(await (await send('GET', '/api/channels', BUILT_IN)).json()).toEqual([]);
-  expect(await (await send('GET', '/api/v1/tables', BUILT_IN)).json()).toHaveProperty('tables');
-  expect(JSON.parse(await run(node, 'table ls --json'))).not.toHaveProperty('own');
-  expect((await send('DELETE', '/api/users/%zz')).status).toBe(400);
-
-  const warnings = site.log.filter((line) => line.includes('brokers.board'));
-  expect(warnings).toEqual([expect.stringMatching(/DELETE \/api\/users\/\{id}, GET \/api\/\{kind}.*robust-route/)]);
-  expect(warnings[0]).not.toContain('boards');
-
-  const { paths } = await (await send('GET', '/openapi.json')).json();
-  expect(paths['/api/v1/tables'].get.summary).toBe('own');
-  expect(Object.keys(paths['/api/users/{user}'])).not.toContain('delete');
-  expect(await (await send('GET', '/metrics')).text()).toMatch(/^robust_disk_used_ratio 0.25$/m);
 });
 
-test("validateOnly reaches a plug-in's route, and is refused by the built-in one", async () => {
-  const { send, own } = await withRoutes('DELETE /api/users/{id}');
-  expect(await own('DELETE', '/api/users/7?validateOnly=true')).toEqual({ id: '7' });
-  expect((await send('DELETE', '/api/users/7?validateOnly=true', BUILT_IN)).status).toBe(400);
+test.each(['robust_disk_used_ratio', 'process_cpu_seconds_total'])('the metric %s stops the start', async (name) => {
+  const site = siteWith(async ({ metrics }) => {
+    metrics.gauge(name, 'Of the board', () => 0.25);
+    return {};
+  });
+  await expect(site.start(BOARD)).rejects.toMatchObject({
+    code: 'PLUGIN_NAME_CLASH',
+    message: expect.stringMatching(`${name} .*the broker board`),
+  });
 });
 
-test('reserved routes stay with the built-ins', async () => {
-  const { send, own } = await withRoutes('GET /api/{kind}', 'GET /api/v1/{kind}', 'GET /api/v1/topics');
-  expect([await own('GET', '/api/v1/topics'), await own('GET', '/api/overview')]).toEqual([undefined, undefined]);
-  const { paths } = await (await send('GET', '/openapi.json')).json();
-  expect(paths['/api/v1/topics'].get.summary).not.toBe('own');
-});
-
-test('until a plug-in is open, only reserved routes are given to a built-in', () => {
-  const table = new RouteTable(['board']);
-  const request = { method: 'DELETE', path: '/api/v1/tables/orders' };
-  expect(table.plugInRoute(request)).toBe('unknown');
-  expect(table.plugInRoute({ method: 'GET', path: '/api/v1/cluster' })).toBeUndefined();
-  expect(table.plugInRoute({ method: 'GET', path: '/readyz' })).toBeUndefined();
-  table.add('board', false, { listeners: () => [], drain: async () => {}, close: async () => {} });
-  expect(table.plugInRoute(request)).toBeUndefined();
+test('the route of a broker that is not open yet answers 503', async () => {
+  const port = await freePort();
+  let status: number | undefined;
+  const site = siteWith(async () => {
+    ({ status } = await fetch(`http://127.0.0.1:${port}/api/boards/7`));
+    return { routes: routesOf('GET /api/boards/{id}') };
+  });
+  await site.start(BOARD, `admin.port=${port}`);
+  expect(status).toBe(503);
 });

@@ -14,7 +14,7 @@ export class Site {
   readonly folder: string = mkdtempSync(join(tmpdir(), 'robust-plugins-'));
   readonly engines: Map<string, () => Promise<unknown>> = new Map(FIRST_PARTY_ENGINES);
   readonly brokers: Map<string, () => Promise<unknown>> = new Map(FIRST_PARTY_BROKERS);
-  /** The log of the latest start. */
+  /** The log of the latest start, with the hints of errors. */
   log: string[] = [];
   /** Replaces the nodes' own Meta. */
   meta: Meta | undefined;
@@ -51,6 +51,7 @@ export class Site {
   async start(...sets: string[]): Promise<RunningNode> {
     const { meta } = this;
     const logger = recordingLogger();
+    logger.error = ({ err }, message) => void logger.lines.push(`${message}: ${err?.hint}`);
     this.log = logger.lines;
     const node = await startNode(await this.config(...sets), { logger, ...(meta && { wrapMeta: () => meta }) });
     this.#nodes.push(node);

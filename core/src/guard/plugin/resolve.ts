@@ -5,15 +5,14 @@ import { dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { RobustError } from '../../runtime/errors.ts';
 import { suggest } from '../../runtime/suggest.ts';
-import { builtInUse, isReservedName, type PluginKind } from './names.ts';
+import { builtInUse, type PluginKind } from './names.ts';
 import type { PluginSource } from './source.ts';
 
 const PACKAGE_NAME = /^(@[a-z0-9~-][a-z0-9._~-]*\/)?[a-z0-9~-][a-z0-9._~-]*$/;
 
 /**
- * Resolves `use` as a `./path`, or else as the package `robust-engine-x` (or `robust-broker-x`) and then `x`. Packages
- * are looked up from the config's folder first, then from the server's. An installed plug-in comes before a built-in of
- * the same name, unless the name is reserved.
+ * Resolves `use` as a built-in, a `./path`, or else as the package `robust-engine-x` (or `robust-broker-x`) and then
+ * `x`. Packages are looked up from the config's folder first, then from the server's.
  * @throws PLUGIN_NOT_FOUND
  */
 export function resolvePlugin(
@@ -22,8 +21,7 @@ export function resolvePlugin(
   options: { readonly from: string; readonly table: ReadonlyMap<string, unknown> },
 ): PluginSource {
   const builtIn = [...options.table.keys()].find((name) => use === name || use === builtInUse(kind, name));
-  const ofBuiltIn = builtIn && ({ kind: 'first-party', text: 'first-party', expectedName: builtIn } as const);
-  if (ofBuiltIn && (use !== builtIn || isReservedName(kind, use))) return ofBuiltIn;
+  if (builtIn !== undefined) return { kind: 'first-party', text: 'first-party', expectedName: builtIn };
   const tried: string[] = [];
   if (/^(\.{1,2})?\//.test(use) || use === '.' || use === '..') {
     const path = resolve(options.from, use);
@@ -34,8 +32,7 @@ export function resolvePlugin(
     const prefixed = use.startsWith('@') ? [] : [`robust-${kind}-${use}`];
     for (const name of [...prefixed, use]) {
       tried.push(`package ${name}`);
-      // a package such as `amqp` or `azure` is usually a client library, which must not be imported
-      const file = findPackage(name, options.from, (folder) => name !== builtIn || isPluginPackage(kind, folder));
+      const file = findPackage(name, options.from);
       if (file !== undefined)
         return {
           kind: 'package',
@@ -45,7 +42,6 @@ export function resolvePlugin(
         };
     }
   }
-  if (ofBuiltIn) return ofBuiltIn;
   const builtInNames = [...options.table.keys()].join(', ');
   const suggestion = suggest(use, options.table.keys());
   throw new RobustError(
@@ -57,7 +53,7 @@ export function resolvePlugin(
   );
 }
 
-function findPackage(name: string, from: string, accepts: (folder: string) => boolean): string | undefined {
+function findPackage(name: string, from: string): string | undefined {
   for (const base of [join(resolve(from), 'package.json'), import.meta.filename]) {
     let manifest: string | undefined;
     try {
@@ -65,18 +61,11 @@ function findPackage(name: string, from: string, accepts: (folder: string) => bo
     } catch {
       // not found here; try the next location
     }
-    const folder = manifest === undefined ? undefined : dirname(manifest);
-    if (folder === undefined || !accepts(folder)) continue;
-    const file = resolveEsmEntry(folder) ?? resolveWithRequire(name, base);
+    if (manifest === undefined) continue;
+    const file = resolveEsmEntry(dirname(manifest)) ?? resolveWithRequire(name, base);
     if (file !== undefined) return file;
   }
   return undefined;
-}
-
-function isPluginPackage(kind: PluginKind, folder: string): boolean {
-  const { keywords, dependencies, peerDependencies } = readManifest(folder);
-  if (Array.isArray(keywords) && keywords.includes(`robust-${kind}`)) return true;
-  return [dependencies, peerDependencies].some((names) => isRecord(names) && '@robustmq/core' in names);
 }
 
 /** The file that `import` of the package's root resolves to, for packages whose `exports` declare only an ESM entry. */

@@ -12,13 +12,11 @@ export const check: Command = {
     const config = await configure(call);
     const { configWarnings, refuseUnusable } = await import('../../node/config-issues.ts');
     await refuseUnusable(config);
-    const { clashWarnings } = await import('../../plugins/name-clashes.ts');
     const { memoryPlanOf } = await import('../../node/memory-plan-of.ts');
     const warnings = [
       ...unusedFileWarnings(config, call.io.cwd),
       ...configWarnings(config),
       ...(await memoryPlanOf(config)).warnings(),
-      ...clashWarnings(config),
       ...joinWarnings(config),
       ...(await tokenWarnings(config)),
     ];

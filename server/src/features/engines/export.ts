@@ -1,6 +1,5 @@
 import { type Config, configValues, Draft, type Json, type JsonObject } from '@robustmq/core/config';
-import { builtInUse, SECRET_MASK } from '@robustmq/core/internal';
-import { isBuiltIn } from '../../plugins/owners.ts';
+import { SECRET_MASK } from '@robustmq/core/internal';
 import type { AddedEnginesRow } from './rows.ts';
 import { findTemplate, hasOwnDirectory, instantiate } from './templates.ts';
 
@@ -21,10 +20,7 @@ export function exportEngines(config: Config, { instances, defaultEngine }: Adde
       const isMasked = JSON.stringify(value).includes(SECRET_MASK);
       return [setting, isMasked || mayBeSecret ? `\${${variableOf(entry.name, setting)}}` : value];
     });
-    const { definition, clash } = template;
-    // the short name would give a new instance to the plug-in
-    const use = clash !== undefined && isBuiltIn(template) ? builtInUse('engine', definition.name) : template.use;
-    return [entry.name, { use, ...Object.fromEntries(settings), ...entry.settings }];
+    return [entry.name, { use: template.use, ...Object.fromEntries(settings), ...entry.settings }];
   });
   return {
     engines: Object.fromEntries(engines),

@@ -2,7 +2,6 @@ import { type ArchiveContext, type BlobStore, type Random, RobustError } from '@
 import type { Config } from '@robustmq/core/config';
 import type { StoreLease, StoreLeases } from '@robustmq/core/internal';
 import { leaseFiles } from '../../node/directory-lease.ts';
-import { engineWith } from '../../plugins/name-clashes.ts';
 import { directoryStore } from './directory-store.ts';
 
 /**
@@ -14,8 +13,7 @@ export async function withSnapshotStore<T>(
   world: Omit<ArchiveContext, 'config'>,
   run: (store: BlobStore) => Promise<T>,
 ): Promise<T> {
-  const found = engines.find(({ name }) => name === snapshots.engine);
-  const engine = found && engineWith('openBlobs', found);
+  const engine = engines.find(({ name }) => name === snapshots.engine);
   const store =
     snapshots.dir === undefined
       ? await engine?.definition.openBlobs?.({ ...world, config: engine.config })

@@ -19,7 +19,6 @@ import { type LevelMeta, openEtcdMeta, openLevelMeta } from '@robustmq/meta';
 import { SYSTEM_DEPENDENCIES } from '../../cli/system-dependencies.ts';
 import { checkDataDirectory, openDataDirectory } from '../../node/data-directory.ts';
 import { openEngine } from '../../node/open-engine.ts';
-import { engineWith } from '../../plugins/name-clashes.ts';
 import { recordRestoredEngine } from '../../plugins/owners.ts';
 
 /** The snapshot may use features that older releases lack. The node records them when it first starts. */
@@ -111,9 +110,7 @@ async function coreOptions<Instance extends EngineInstance>(
     async openEngines() {
       for (const given of config.engines) {
         const isAdopted = takesOver && tiers.some(({ instance }) => instance === given.name);
-        // the instance that holds the snapshot stays with the engine that has read it
-        const unadopted = given.name === config.snapshots?.engine ? engineWith('openBlobs', given) : given;
-        engines.set(given.name, await open(isAdopted ? engineWith('openArchive', given) : unadopted, isAdopted));
+        engines.set(given.name, await open(given, isAdopted));
       }
       return engines;
     },

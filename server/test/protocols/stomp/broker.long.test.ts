@@ -85,7 +85,6 @@ test('STOMP and Kafka consumers get the body, key and headers, and metrics count
   });
   await expect.poll(() => records).toEqual(['null||early', 'k|url,a:b\\d|é\0b']);
   expect(await counts()).toEqual([received + 2, sent + 1]);
-  expect(await node.metrics.text()).not.toContain('robust_builtin_');
 });
 
 test("reads that hang on one engine do not delay a connection's other subscription", async () => {

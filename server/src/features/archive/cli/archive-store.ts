@@ -15,7 +15,6 @@ import { keepAlive } from '../../../cli/keep-alive.ts';
 import { integerFlag, usage } from '../../../cli/parse.ts';
 import { SYSTEM_DEPENDENCIES } from '../../../cli/system-dependencies.ts';
 import { type Folder, findOwnFolder } from '../../../node/own-folder.ts';
-import { engineWith } from '../../../plugins/name-clashes.ts';
 import { additionsText, type LateAppends, missingText } from './restore-text.ts';
 
 /** Flags of the commands that read an archive's store directly, without a running node. */
@@ -153,9 +152,9 @@ export function tiersJson([selected, ...otherTiers]: readonly object[]): string 
 export function archiveIn({ engines }: Config, name: string | undefined): ConfiguredEngine {
   const candidates = engines.filter(hasManifests);
   const [only] = candidates;
-  if (name === undefined && only !== undefined && candidates.length === 1) return engineWith('openArchive', only);
+  if (name === undefined && only !== undefined && candidates.length === 1) return only;
   const found = engines.find((engine) => engine.name === name);
-  if (found !== undefined) return engineWith('openArchive', found);
+  if (found !== undefined) return found;
   const names = candidates.map((engine) => engine.name).join(', ');
   throw new StorageError(
     'ENGINE_UNKNOWN',
@@ -171,8 +170,8 @@ export function archiveIn({ engines }: Config, name: string | undefined): Config
   );
 }
 
-export function hasManifests({ definition, clash }: ConfiguredEngine): boolean {
-  return (definition.openArchive ?? clash?.builtIn?.definition.openArchive) !== undefined;
+export function hasManifests({ definition }: ConfiguredEngine): boolean {
+  return definition.openArchive !== undefined;
 }
 
 function openReader({ io }: Call, engine: ConfiguredEngine, cluster: string | undefined): Promise<ArchiveReader> {
