@@ -97,6 +97,12 @@ export class SharedPolicy {
   }
 }
 
+/** The cluster's policy, if it has one yet. */
+export async function sharedPolicyIn(meta: Meta): Promise<TopicPolicy | undefined> {
+  const found = await meta.get(PREFIX + KEY);
+  return found && policyCodec.decode(found.value, found.key);
+}
+
 function toStoredPolicy({ rules, defaults, autoCreate }: TopicPolicy): StoredPolicy {
   return { rules, defaults, autoCreate };
 }

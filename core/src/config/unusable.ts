@@ -1,6 +1,7 @@
 /** Finds values that match their schema but cannot work. */
 import { hasMinimumDuration } from '../guard/minimum-duration.ts';
 import { RobustError } from '../runtime/errors.ts';
+import { queueOfSeparateTopic } from '../settings/separate-queues.ts';
 import { globMatches } from '../settings/settings.ts';
 import { checkPolicyPart } from '../topics/check-policy.ts';
 import type { Config } from './config.ts';
@@ -81,7 +82,8 @@ function whyNeverMatches(
       message: `${JSON.stringify(match)} matches no topic: names have letters, digits, ".", "_" and "-"`,
       hint: '* stands for any characters and ? for one; there are no other patterns: write a rule for each',
     };
-  const first = before.find((rule) => covers(rule.match, match));
+  const ofQueues = queueOfSeparateTopic(match) ?? match;
+  const first = before.find((rule) => covers(rule.match, match) || covers(rule.match, ofQueues));
   if (first === undefined) return undefined;
   return {
     message: `${JSON.stringify(match)} is never reached: the rule ${JSON.stringify(first.match)} before it matches all of its topics`,

@@ -1,9 +1,12 @@
-/** An AMQP queue that may not use the topic of its name is stored in a separate one. Topic rules follow it there. */
+/**
+ * An AMQP queue that may not use the topic of its name is stored in a separate one. The configuration knows that topic
+ * by the queue's name too.
+ */
 import type { TopicOverrides } from '../adapter.ts';
 
 export const SEPARATE_QUEUE_PREFIX = 'amqp-.';
 
-/** The queue's name, which the topic's name may have shortened. Topics of release 0.1.2 lack it. */
+/** The queue's name, which the topic's name may have shortened. Without it, the rest of that name is the queue's. */
 export const QUEUE_NAME_ANNOTATION = 'robust.queue-name';
 
 export function queueOfSeparateTopic(name: string, { annotations }: TopicOverrides = {}): string | undefined {

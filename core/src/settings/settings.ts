@@ -6,7 +6,7 @@
 import { NO_ARCHIVE, type TopicOverrides, type TopicSettings } from '../adapter.ts';
 import { deleteRetentionOf, isInternal } from './internal.ts';
 import { DEFAULT_MESSAGE_BYTES, type TopicPolicy, type TopicRule } from './policy.ts';
-import { QUEUE_NAME_ANNOTATION, queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from './separate-queues.ts';
+import { queueOfSeparateTopic } from './separate-queues.ts';
 import { NO_TABLE, TABLE_DIRECTORY } from './tables/settings.ts';
 import { DEFAULT_KEEP_LOCAL_MS, instancesOf } from './tiers.ts';
 
@@ -74,12 +74,16 @@ interface NamedInstance {
 
 export function resolveSettings(name: string, overrides: TopicOverrides, policy: TopicPolicy): ResolvedSettings {
   const rule = withDurableEngine(ruleOf(name, overrides, policy.rules), overrides, policy);
-  const defaults = defaultsOf(name, overrides, policy);
+  const queue = queueOfSeparateTopic(name, overrides);
+  const configured = (settings: TopicOverrides): TopicOverrides =>
+    queue === undefined ? settings : withNameInSubjects(settings, queue);
+  const ofRule = configured(rule?.overrides ?? {});
+  const defaults = configured(policy.defaults);
   const origins: Record<string, string> = {};
   const values: Record<string, unknown> = {};
   for (const path of SETTING_PATHS) {
     const own = overrideAt(overrides, path);
-    const fromRule = rule === undefined ? undefined : overrideAt(rule.overrides, path);
+    const fromRule = overrideAt(ofRule, path);
     if (own !== undefined && own !== null) {
       values[path] = own;
       origins[path] = 'topic';
@@ -135,26 +139,10 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
   return { settings: { ...settings, maxMessageBytes }, origins };
 }
 
-/**
- * The first rule that matches the topic's name. The separate topic of a queue takes the first rule for the queue's name
- * instead, unless that rule matches the topic too, or the topic's rule is written for separate topics.
- */
+/** The first rule that matches the topic's name, or the name of the queue whose separate topic it is. */
 export function ruleOf(name: string, overrides: TopicOverrides, rules: readonly TopicRule[]): TopicRule | undefined {
-  const ofTopic = rules.find(({ match }) => globMatches(match, name));
   const queue = queueOfSeparateTopic(name, overrides);
-  if (queue === undefined || ofTopic?.match.startsWith(SEPARATE_QUEUE_PREFIX)) return ofTopic;
-  const ofQueue = rules.find(({ match }) => globMatches(match, queue));
-  if (ofQueue === undefined) return ofTopic;
-  // a topic of release 0.1.2 keeps the subjects that this rule gave it
-  const hasQueueName = overrides.annotations?.[QUEUE_NAME_ANNOTATION] !== undefined;
-  if (globMatches(ofQueue.match, name) && (ofQueue !== ofTopic || !hasQueueName)) return ofTopic;
-  return { ...ofQueue, overrides: withQueueName(ofQueue.overrides, queue) };
-}
-
-/** The defaults as they apply to the topic. A separate topic of release 0.1.2 keeps the subjects that they gave it. */
-export function defaultsOf(name: string, { annotations }: TopicOverrides, { defaults }: TopicPolicy): TopicOverrides {
-  const queue = name.startsWith(SEPARATE_QUEUE_PREFIX) ? annotations?.[QUEUE_NAME_ANNOTATION] : undefined;
-  return queue ? withQueueName(defaults, queue) : defaults;
+  return rules.find(({ match }) => globMatches(match, name) || (queue !== undefined && globMatches(match, queue)));
 }
 
 function withDurableEngine(
@@ -168,14 +156,14 @@ function withDurableEngine(
   return { ...rule, overrides: { ...rule.overrides, engine: null, engineSettings: null } };
 }
 
-/** Replaces `%t` in each subject with the queue's name. */
-function withQueueName(settings: TopicOverrides, queue: string): TopicOverrides {
-  const resolved = { ...settings };
+/** Replaces `%t` in each subject with the name. */
+export function withNameInSubjects<Settings extends TopicOverrides>(settings: Settings, name: string): Settings {
+  const resolved: Record<string, unknown> = Object.fromEntries(Object.entries(settings));
   for (const path of ['keySchema', 'valueSchema', 'table.schema']) {
     const subject = valueAt(resolved, path);
-    if (typeof subject === 'string') setAt(resolved, path, subject.replaceAll('%t', queue));
+    if (typeof subject === 'string') setAt(resolved, path, subject.replaceAll('%t', name));
   }
-  return resolved;
+  return resolved as Settings; // only strings were replaced
 }
 
 /** `archive.within` if it applies, with the default of `keepLocal` that keeps the disks small. */

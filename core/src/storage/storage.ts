@@ -83,6 +83,7 @@ import { registerStorageGauges } from './metrics.ts';
 import { StoragePolicy } from './policy.ts';
 import { type PauseRequest, type PauseResponse, SnapshotPause } from './snapshot-pause.ts';
 import { storageStatus } from './status.ts';
+import { checkQueueRules } from './stored/queue-rules.ts';
 
 /** How long to wait for the shards of a new topic to get owners. */
 const OWNER_TIMEOUT_MS = 1000;
@@ -243,6 +244,7 @@ class NodeStorage implements InternalStorage {
 
   async start({ protectData, acceptDataLoss }: StorageOptions): Promise<void> {
     await this.#table.start();
+    if (protectData === true) await checkQueueRules(this.#environment, this.#table, acceptDataLoss === true);
     if (protectData === true && this.#environment.cluster === undefined) {
       if (acceptDataLoss !== true) await refuseRiskyStart(this.#environment, this.#table);
       this.#policies.record();

@@ -94,7 +94,7 @@ async function mayHaveRecords({ meta }: Environment, topic: Topic): Promise<bool
   });
 }
 
-async function recordedPolicies({ meta }: Environment): Promise<readonly TopicPolicy[]> {
+export async function recordedPolicies({ meta }: Pick<Environment, 'meta'>): Promise<readonly TopicPolicy[]> {
   const found = await meta.get(KEY);
   return found === undefined ? [] : codec.decode(found.value, KEY).policies;
 }

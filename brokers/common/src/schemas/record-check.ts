@@ -7,7 +7,7 @@ import {
   type SchemaViolation,
   type Topic,
 } from '@robustmq/core';
-import { JobFailed, QUEUE_NAME_ANNOTATION } from '@robustmq/core/internal';
+import { JobFailed } from '@robustmq/core/internal';
 import { type SchemaCatalog, versionsIn } from './catalog.ts';
 import { frameOf, type Side } from './framing.ts';
 import { type Interpretation, JOB_LIMITS, jobsOf, pack } from './payload-jobs.ts';
@@ -95,7 +95,7 @@ export class RecordCheck {
     const attempts: Attempt[] = [];
     let plainGuid: string | undefined;
     for (const side of SIDES) {
-      const subject = this.#subjectOf(topic, side);
+      const subject = subjectOf(topic, side);
       if (subject === undefined) continue;
       const interpret = this.#interpreterFor(topic, subject, side);
       records.forEach(({ [side]: payload, headers }, index) => {
@@ -119,19 +119,6 @@ export class RecordCheck {
       }
     if (plainGuid !== undefined) await this.onPlainValue?.(topic, plainGuid);
     return [...reasons].map(([index, reason]) => ({ index, reason })).toSorted((a, b) => a.index - b.index);
-  }
-
-  /** Programs for release 0.1.2 register a queue's subject under the name of its separate topic. */
-  #subjectOf(topic: Topic, side: Side): string | undefined {
-    const subject = subjectOf(topic, side);
-    const queue = topic.annotations?.[QUEUE_NAME_ANNOTATION];
-    if (subject === undefined || queue === undefined) return subject;
-    // the setting no longer shows which occurrence of the queue's name was `%t`
-    const names = [subject];
-    for (let at = subject.indexOf(queue); at >= 0; at = subject.indexOf(queue, at + 1))
-      names.push(subject.slice(0, at) + topic.name + subject.slice(at + queue.length));
-    names.push(subject.replaceAll(queue, topic.name));
-    return names.find((name) => this.#liveVersionsOf(name).versions.size > 0) ?? subject;
   }
 
   #interpreterFor({ settings: { schemaFraming = 'any' } }: Topic, subject: string, side: Side): Interpreter {

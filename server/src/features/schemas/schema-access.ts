@@ -5,6 +5,7 @@
 import { subjectOf } from '@robustmq/broker-common';
 import { tableSubjectOf } from '@robustmq/broker-common/internal';
 import {
+  globMatches,
   type Operation,
   type Pace,
   type Resource,
@@ -13,7 +14,7 @@ import {
   type Topic,
   type TopicPolicy,
 } from '@robustmq/core';
-import { resolveSettings } from '@robustmq/core/internal';
+import { resolveSettings, SEPARATE_QUEUE_PREFIX } from '@robustmq/core/internal';
 import type { FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 
@@ -84,8 +85,11 @@ export async function allowChangeOfTopics(
       continue;
     }
     await pace.map(subjects, (subject) => {
-      const name = topicNameIn(subject, setting);
-      if (name === undefined || storage.topic(name) !== undefined) return;
+      const named = topicNameIn(subject, setting);
+      if (named === undefined) return;
+      // a rule that does not match the name may match the separate topic of a queue with that name
+      const name = globMatches(match, named) ? named : SEPARATE_QUEUE_PREFIX + named;
+      if (storage.topic(name) !== undefined) return;
       // an earlier rule may match the name, or this rule may not
       if (isChecked({ name, settings: resolveSettings(name, {}, policy).settings, internal: false })) allowChange(name);
     });

@@ -1,7 +1,11 @@
 /** Topic rules for a queue that is stored in a separate topic, `amqp-.NAME`. */
 import { subjectOf } from '@robustmq/broker-common';
+import { silentLogger } from '@robustmq/core';
+import { MemoryMeta } from '@robustmq/core/testing';
+import { startNode } from '@robustmq/server';
 import { describe, expect, test } from 'vitest';
 import { claimAnnotations, retainedAnnotations } from '../../../../core/src/archive/archived-annotations.ts';
+import { QUEUE_RULES_CHECKED_KEY } from '../../../../core/src/storage/stored/queue-rules.ts';
 import { run, withNodes } from '../../support/engine-nodes.ts';
 import { urlOf, withNode } from '../../support/node-fixture.ts';
 import { channelOn, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
@@ -50,35 +54,37 @@ test("a rule for a queue's name chooses its engine, schema and dead-letter topic
   });
 });
 
-test('a reload applies the rule that names the queue most directly', () =>
+test("the first rule that matches the queue's name or the topic's applies", () =>
   withNodes(undefined, async ({ start, config }) => {
     const node = await start(1, ...AMQP);
     await (await appOn(node)).assertQueue('orders', { durable: false });
     for (const [patterns, winner] of [
       [['orders', '*'], 'orders'],
       [['*s', 'ord*'], '*s'],
-      [['orders', 'amqp-.orders'], 'amqp-.orders'],
-      [['ord*', 'amqp-.*'], 'amqp-.*'],
-      [['amqp-*', 'orders'], 'orders'],
+      [['amqp-.orders', 'orders'], 'amqp-.orders'],
+      [['ord*', 'amqp-.*'], 'ord*'],
+      [['amqp-*', 'orders'], 'amqp-*'],
       [['amqp-*', '*'], 'amqp-*'],
     ]) {
       await node.reload(await config(1, ...AMQP, rules(...patterns.map((match) => ({ match, maxDeliveries: 3 })))));
       expect(node.storage.topic('amqp-.orders').origins.maxDeliveries, String(patterns)).toBe(`rule ${winner}`);
     }
+    const hidden = async () =>
+      node.reload(await config(1, ...AMQP, rules({ match: 'ord*' }, { match: 'amqp-.orders' })));
+    await expect(hidden()).rejects.toThrow('"amqp-.orders" is never reached');
     const weaker = await config(1, ...AMQP, rules({ match: 'orders', engine: 'memory' }));
     await expect(node.reload(weaker)).rejects.toThrow('amqp-.orders (engine memory');
   }));
 
-test("%t is the queue's name in a rule that matches both names, except in a topic of release 0.1.2", () =>
-  withNode({ sets: [...AMQP, rules({ match: '*.events', valueSchema: '%t-value' })] }, async (node) => {
+test.each(['shop.events', '*.events', 'amqp-.*'])("a rule for %s puts the queue's name into its subject", (match) =>
+  withNode({ sets: [...AMQP, rules({ match, valueSchema: '%t-value' })] }, async (node) => {
     await (await appOn(node)).assertQueue('shop.events');
-    await node.storage.createTopic('amqp-.old.events');
-    expect(node.storage.topic('amqp-.shop.events').settings.valueSchema).toBe('shop.events-value');
-    expect(node.storage.topic('amqp-.old.events').settings.valueSchema).toBe('%t-value');
-  }));
+    expect(subjectOf(node.storage.topic('amqp-.shop.events'), 'value')).toBe('shop.events-value');
+  }),
+);
 
 test("%t in the defaults is the queue's name too, also after a restore", () => {
-  const topics = rules({ match: 'amqp-.pinned', valueSchema: '%t-value' });
+  const topics = rules({ match: 'amqp-.pinned', valueSchema: 'amqp-.%t-value' });
   return withNode({ sets: [...AMQP, topics, 'defaults.valueSchema="%t-value"'] }, async (node) => {
     const app = await appOn(node);
     for (const queue of ['orders', 'pinned']) await app.assertQueue(queue);
@@ -94,12 +100,75 @@ test("%t in the defaults is the queue's name too, also after a restore", () => {
   });
 });
 
-test('a topic of release 0.1.2 takes the rule for its queue, and keeps the subjects of the defaults', () =>
-  withNodes(undefined, async ({ start }) => {
-    const node = await start(1, 'defaults.valueSchema="%t-value"', rules({ match: 'orders', maxDeliveries: 3 }));
-    const topic = await node.storage.createTopic('amqp-.orders');
-    expect([topic.settings.maxDeliveries, subjectOf(topic, 'value')]).toEqual([3, 'amqp-.orders-value']);
-  }));
+describe('the first start on the data of an earlier release', () => {
+  const annotations = { 'robust.queue-name': 'orders' };
+  const [ofQueue, ofAll] = [
+    { match: 'ord*', retention: { ms: '1d' } },
+    { match: 'amqp-.*', retention: { ms: '30d' } },
+  ];
+
+  /** Leaves the topic `amqp-.orders` and these settings behind, as a release without the check does. */
+  async function store({ config, meta }, sets, overrides = { annotations }) {
+    const opened = Promise.withResolvers();
+    const wrapMeta = (own) => {
+      opened.resolve(meta ?? own);
+      return meta ?? own;
+    };
+    const node = await startNode(await config(1, ...sets), { logger: silentLogger, wrapMeta });
+    try {
+      await node.storage.createTopic('amqp-.orders', { overrides });
+      await (await opened.promise).commit({ id: 'earlier', deletes: [QUEUE_RULES_CHECKED_KEY] });
+    } finally {
+      await node.stop();
+    }
+  }
+
+  test.each([
+    ['a single node', undefined],
+    ['a cluster', new MemoryMeta()],
+  ])('of %s refuses rules that would give a queue another retention', (_, meta) =>
+    withNodes(meta, async (nodes) => {
+      await store({ ...nodes, meta }, [rules(ofQueue, ofAll)]);
+      await expect(nodes.start(1, rules(ofQueue, ofAll))).rejects.toThrow(
+        'amqp-.orders (retention.ms from 2592000000 to 86400000)',
+      );
+    }),
+  );
+
+  test('accepts the corrected rules, and later starts do not compare again', () =>
+    withNodes(undefined, async (nodes) => {
+      await store(nodes, [rules(ofQueue, ofAll)]);
+      for (const [list, winner] of [
+        [[ofAll, ofQueue], 'amqp-.*'],
+        [[ofQueue, ofAll], 'ord*'],
+        [[ofQueue, ofAll], 'ord*'],
+      ]) {
+        const node = await nodes.start(1, rules(...list));
+        expect(node.storage.topic('amqp-.orders').origins['retention.ms']).toBe(`rule ${winner}`);
+        await node.stop();
+      }
+    }));
+
+  test.each([
+    ['a rule for the topic', rules({ match: 'amqp-.*', valueSchema: '%t-value' }), { annotations }],
+    ['the defaults, in a topic of release 0.1.2', 'defaults.valueSchema="%t-value"', {}],
+  ])('refuses another subject from %s, until a rule keeps it', (_, set, overrides) =>
+    withNodes(undefined, async (nodes) => {
+      await store(nodes, [set], overrides);
+      await expect(nodes.start(1, set)).rejects.toThrow('valueSchema from "amqp-.orders-value" to "orders-value"');
+      const node = await nodes.start(1, rules({ match: 'amqp-.*', valueSchema: 'amqp-.%t-value' }));
+      expect(subjectOf(node.storage.topic('amqp-.orders'), 'value')).toBe('amqp-.orders-value');
+    }),
+  );
+
+  test('accepts rules whose meaning is the same', () =>
+    withNodes(undefined, async (nodes) => {
+      const sets = ['defaults.keySchema="%t-key"', rules({ ...ofQueue, valueSchema: '%t-value' }, { match: '*' })];
+      await store(nodes, sets);
+      const { settings } = (await nodes.start(1, ...sets)).storage.topic('amqp-.orders');
+      expect([settings.keySchema, settings.valueSchema]).toEqual(['orders-key', 'orders-value']);
+    }));
+});
 
 describe('dead letters that reach a separate topic before its queue is declared', () => {
   const sets = [...AMQP, rules({ match: 'orders', deadLetterTopic: 'amqp-.failed' })];
@@ -252,11 +321,8 @@ test('a restored separate topic of unknown origin opens to users who have rules 
     expect(node.storage.topic('orders')).toBeUndefined();
   }));
 
-test.each([
-  ['orders.%t-value', 'orders.amqp-.orders-value'],
-  ['%t.%t-value', 'amqp-.orders.amqp-.orders-value'],
-])('under %s, a new queue is checked against the subject of release 0.1.2, if only that exists', (pattern, older) =>
-  withNode({ sets: [...AMQP, `defaults.valueSchema="${pattern}"`] }, async (node) => {
+test("a queue refuses messages while only a subject with its topic's name has a schema", () =>
+  withNode({ sets: [...AMQP, 'defaults.valueSchema="%t-value"'] }, async (node) => {
     const register = (subject, type) =>
       fetch(`${urlOf(node)}/subjects/${subject}/versions`, {
         method: 'POST',
@@ -265,13 +331,24 @@ test.each([
       });
     const publish = async (text) => send(await appOn(node), '', 'orders', text);
     await (await appOn(node)).assertQueue('orders');
-    await register(older, 'object');
+    await register('amqp-.orders-value', 'object');
+    await expect(publish('{}')).rejects.toThrow();
+    await register('orders-value', 'object');
     await publish('{}');
-    await expect(publish('[]')).rejects.toThrow();
-    await register('orders.orders-value', 'array');
-    await publish('[]');
-  }),
-);
+  }));
+
+test('a producer cannot choose the schema of a queue that is not declared yet', () =>
+  withNode({ sets: [...AMQP, rules({ match: 'amqp-.orders', valueSchema: '%t-value' })] }, async (node) => {
+    await appOn(node);
+    await run(node, 'acl add allow app write topic *');
+    const register = (subject) =>
+      fetch(`${urlOf(node)}/subjects/${subject}/versions`, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json', authorization: `Basic ${btoa(`app:${PASSWORD}`)}` },
+        body: JSON.stringify({ schemaType: 'JSON', schema: '{}' }),
+      });
+    expect([(await register('other-value')).status, (await register('orders-value')).status]).toEqual([200, 403]);
+  }));
 
 describe('a deadLetterTopic that names a queue', () => {
   const withTarget = (deadLetterTopic, body) =>
