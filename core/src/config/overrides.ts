@@ -55,11 +55,14 @@ function isSecretText(schema: unknown, [step, ...rest]: Path, isInSecret = false
 }
 
 function readSecret(file: string, origin: Origin, path: string): string {
+  let text: string;
   try {
-    return decodeText(readFileSync(file)).trimEnd();
+    text = decodeText(readFileSync(file));
   } catch (error) {
     throw overrideError(origin, path, `its file can't be read: ${(error as Error).message}`);
   }
+  if (text.includes('\0')) throw overrideError(origin, path, 'its file is not UTF-8 text', 'Save it as UTF-8');
+  return text.trimEnd();
 }
 
 /** `--set brokers.kafka.port=9093`. `topics.0.engine=hot` and `topics[0].engine=hot` address a list item. */

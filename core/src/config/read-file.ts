@@ -22,8 +22,7 @@ export async function readConfigFile(file: string, shownAs: string = file): Prom
 }
 
 /** @throws ConfigError */
-export function parseConfig(text: string, file: string): Draft {
-  const written = text.replace(/^\uFEFF/, '');
+export function parseConfig(written: string, file: string): Draft {
   const plain = plainText(written);
   const { document, lines } = parseWithReferences(plain);
   const fail = (code: ConfigCode, offset: number, path: Path, message: string, hint?: string): never => {

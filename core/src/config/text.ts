@@ -1,3 +1,4 @@
+import { legacyHookDecode } from '@exodus/bytes/encoding-lite.js';
 import { parseUnit } from '../runtime/units.ts';
 import type { ConfigCode } from './issue.ts';
 
@@ -10,11 +11,11 @@ export interface TextProblem {
 }
 
 /**
- * Decodes UTF-8 or UTF-16, with or without a byte-order mark. Invalid bytes become U+FFFD, which is harmless in a
+ * Decodes UTF-8, or UTF-16 with a byte-order mark. Invalid bytes become U+FFFD, which is harmless in a
  * comment; in a key or value, {@link flawIn} reports it.
  */
 export function decodeText(bytes: Uint8Array): string {
-  return new TextDecoder(encodingOf(bytes)).decode(bytes);
+  return legacyHookDecode(bytes);
 }
 
 /** Normalizes line ends and spaces to those that YAML recognizes, without changing any character's offset. */
@@ -65,13 +66,6 @@ const NAMES: Readonly<Record<string, string>> = {
   '200B': 'a zero-width space',
   FEFF: 'a byte-order mark',
 };
-
-/** A YAML file begins with an ASCII character (YAML 1.2.2, 5.2), so a zero byte next to it indicates UTF-16. */
-function encodingOf([first, second]: Uint8Array): string {
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return 'utf-16be';
-  return 'utf-8';
-}
 
 function isSizeOrDuration(written: string): boolean {
   const text = written.replace(/^(["'])(.*)\1$/s, '$2');

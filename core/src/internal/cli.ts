@@ -7,7 +7,6 @@ export { ROLES, RULE_OPERATIONS, RULE_RESOURCES } from '../broker/access.ts';
 export { hasRole, NODE_ROLES } from '../broker/roles.ts';
 export { ConfigError } from '../config/issue.ts';
 export { redactUrl } from '../config/redact-url.ts';
-export { decodeText } from '../config/text.ts';
 export { isUnhealthy } from '../engine/health.ts';
 export { sleep } from '../runtime/async/sleep.ts';
 export { DAMAGE_CODES, describeError, errorToJson, messageWithHint, RobustError } from '../runtime/errors.ts';

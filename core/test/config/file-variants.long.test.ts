@@ -43,7 +43,6 @@ const MERGE_KEY_YAML = withEdits([
 test.each<readonly [string, string | Uint8Array]>([
   ['with a byte-order mark', `\uFEFF${CLEAN_YAML}`],
   ['in UTF-16, as Notepad and PowerShell write it', utf16(`\uFEFF${CLEAN_YAML}`)],
-  ['in UTF-16 without a byte-order mark', utf16(CLEAN_YAML)],
   ['in big-endian UTF-16', utf16(`\uFEFF${CLEAN_YAML}`).swap16()],
   ['with Windows line endings', CLEAN_YAML.replaceAll('\n', '\r\n')],
   ['with classic Mac line endings', CLEAN_YAML.replaceAll('\n', '\r')],
@@ -104,6 +103,7 @@ test('--set accepts the same value formats as the file', async () => {
 });
 
 test.each<readonly [string, ConfigInput, string]>([
+  ['UTF-16 without a byte-order mark', { yaml: utf16(CLEAN_YAML) }, 'is not UTF-8'],
   ['a name in a legacy code page', { yaml: Buffer.from('data: ./Köln', 'latin1') }, '1:10: data: found a character'],
   ['a no-break space in a name', { yaml: 'topics:\n  - match: "a\u00A0b"' }, '2:14: topics[0].match: found a no-break'],
   [

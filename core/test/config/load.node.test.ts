@@ -149,5 +149,7 @@ test('a secret can be read from a file named by an environment variable', async 
     const { access } = await load({ env: { ROBUST_ACCESS__ADMIN_PASSWORD_FILE: file } });
     expect(access.adminPassword).toBe(text);
   }
+  await writeFile(file, text, 'utf16le');
+  await expect(load({ env: { ROBUST_ACCESS__ADMIN_PASSWORD_FILE: file } })).rejects.toThrow('is not UTF-8');
   await expect(load({ env: { ROBUST_ACCESS__ADMIN_PASSWORD_FILE: `${file}s` } })).rejects.toThrow('passwords');
 });

@@ -14,8 +14,6 @@ test.each([
   ['Windows-1252', 'Z\xfcrich\r\n21\xb0C', ['Z\xfcrich', '21\xb0C']],
   ['a truncated UTF-8 character', 'a\nb\xc3', ['a', 'b\xc3']],
   ['a UTF-8 byte-order mark', '\xef\xbb\xbfa\rb\n', ['\xef\xbb\xbfa\rb']],
-  ['UTF-16LE', '\xff\xfea\0\r\0\n\0\x05\n\0\x01\n\x01\n\0', ['\xff\xfea\0', '\x05\n\0\x01\n\x01']],
-  ['UTF-16BE', '\xfe\xff\0a\0\r\0\n\x01\0\n\x05', ['\xfe\xff\0a', '\x01\0\n\x05']],
 ])('%s is split into unchanged lines, wherever the chunks end', async (_, input, lines) => {
   const bytes = Buffer.from(input, 'latin1');
   for (let cut = 0; cut <= bytes.length; cut++)

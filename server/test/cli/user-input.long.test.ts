@@ -16,6 +16,19 @@ test('pub stores bytes that are not UTF-8, both line by line and with --whole', 
     expect(values).toEqual(['Z\xfcrich', '\xff\0', 'Z\xfcrich\r\n\xff\0\n']);
   }));
 
+test('a password file is read as editors save it, or is refused for its encoding', () =>
+  withNode({ sets: ['access.anonymous=admin'] }, async (node) => {
+    const add = (name, stdin) =>
+      command(['user', 'add', name, '--role', 'read', '--password-file', '-'], { node, stdin });
+    for (const encoding of ['utf8', 'utf16le']) {
+      await add(encoding, Buffer.from('\uFEFFKöln\r\n', encoding));
+      const headers = { authorization: `Basic ${Buffer.from(`${encoding}:Köln`).toString('base64')}` };
+      expect((await fetch(`${urlOf(node)}/api/v1/topics`, { headers })).status).toBe(200);
+    }
+    for (const encoding of ['latin1', 'utf16le'])
+      expect((await add('bob', Buffer.from('Köln\r\n', encoding))).error).toContain('is not UTF-8');
+  }));
+
 test('a deny rule for a network applies, and one for a host name is rejected', () =>
   withNode({ sets: ['access.anonymous=admin'] }, async (node, cwd) => {
     const run = (line) => command(line.split(' '), { node, cwd });

@@ -1,4 +1,4 @@
-import { decodeText, ROLES, RobustError } from '@robustmq/core/internal/cli';
+import { ROLES, RobustError } from '@robustmq/core/internal/cli';
 import { AdminClient } from '../../../cli/admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, type Flag, JSON_FLAG, printResult } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
@@ -149,9 +149,6 @@ function roleIn({ flags }: Call, command: Command): string | undefined {
 async function givenPassword({ flags, io }: Call, command: Command): Promise<string | undefined> {
   const file = flags.get('password-file');
   if (file === undefined) return undefined;
-  return firstLine(await readInput(io, command, file));
-}
-
-function firstLine(bytes: Uint8Array): string {
-  return decodeText(bytes).split(/\r?\n/, 1)[0] ?? '';
+  const { passwordIn } = await import('./password-file.ts');
+  return passwordIn(command, await readInput(io, command, file));
 }

@@ -40,10 +40,11 @@ export function parseAclFile(bytes: Uint8Array): AclFile {
     const [keyword = ''] = text.split(/[ \t]/, 1);
     const rest = trimBlanks(text.slice(keyword.length));
     // the line is not quoted, in case this is the password file
-    if (/[\p{Z}\p{C}]/u.test(keyword)) fail('the first word has an invisible character, such as a no-break space');
+    if (/[\uFFFD\0]/.test(text)) fail('the line is not UTF-8');
+    else if (/[\p{Z}\p{C}]/u.test(keyword)) fail('the first word has an invisible character, such as a no-break space');
     else if (!['user', 'topic', 'pattern'].includes(keyword)) fail('a line must begin with user, topic, pattern or #');
     else if (rest === '') fail(`${keyword} needs a name`);
-    else if (/[\uFFFD\p{Cc}]/u.test(rest)) fail('the line has a tab or control character, or is not UTF-8');
+    else if (/\p{Cc}/u.test(rest)) fail('the line has a tab or control character');
     else if (rest.length > IMPORT_LIMITS.characters)
       fail(`the line has more than ${IMPORT_LIMITS.characters} characters`);
     else if (keyword === 'user') {

@@ -1,4 +1,4 @@
-import { decodeText } from '@robustmq/core/internal/cli';
+import { decodeText } from '@robustmq/core/config';
 
 export interface Line {
   /** From 1. */

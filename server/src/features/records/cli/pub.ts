@@ -2,11 +2,10 @@ import { buffer } from 'node:stream/consumers';
 import { jsonOf } from '../../../admin/bytes-json.ts';
 import { TOPICS } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';
-import { ADMIN_FLAG, type Call, type Command, EXIT, type Flag, JSON_FLAG } from '../../../cli/command.ts';
+import { ADMIN_FLAG, type Call, type Command, EXIT, type Flag, type Io, JSON_FLAG } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import type { RecordJson } from '../record-json.ts';
 import type { WrittenBatch } from '../record-routes.ts';
-import { argumentBytes } from './argument-bytes.ts';
 import { lineGroups } from './input-lines.ts';
 
 /** The flags that {@link recordGroups} reads. */
@@ -24,7 +23,7 @@ export const pub: Command = {
   flags: { ...ADMIN_FLAG, ...RECORD_FLAGS, json: JSON_FLAG },
   notes: [
     'Without VALUE each line of standard input is one record.',
-    'Bytes are stored unchanged, whatever their encoding.',
+    'Its bytes are stored unchanged, and split at each LF byte, so convert UTF-16 first. Arguments must be UTF-8.',
   ],
   async run(call) {
     const client = new AdminClient(call);
@@ -72,4 +71,11 @@ function recordOf(command: Command, { flags, io }: Call): RecordJson {
     ...(shard === undefined ? {} : { shard: Number(shard) }),
     ...(headers.length === 0 ? {} : { headers }),
   };
+}
+
+/** Node decodes arguments as UTF-8, and replaces invalid bytes. */
+function argumentBytes(text: string, io: Io): Buffer {
+  if (text.includes('\uFFFD'))
+    io.error('warning: argument bytes that are not UTF-8 are stored as U+FFFD; use standard input to preserve them\n');
+  return Buffer.from(text);
 }
