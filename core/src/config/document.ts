@@ -1,7 +1,7 @@
 import { Alias, type Document, isMap, isScalar, isSeq, type Node, type Pair, parseDocument, type Scalar } from 'yaml';
 import { type Json, type JsonObject, type Path, put } from './draft.ts';
 import type { ConfigCode } from './issue.ts';
-import { flawIn } from './text.ts';
+import { UNKNOWN_ALIAS } from './syntax.ts';
 
 export interface DocumentReader {
   /** `offset` counts characters of the text. */
@@ -17,11 +17,8 @@ export function parseYaml(text: string, options: Parameters<typeof parseDocument
   return parseDocument(text, { prettyErrors: false, strict: true, uniqueKeys: true, merge: true, ...options });
 }
 
-/**
- * Converts an error-free document to plain data. `written` is the original text, with every character at the same
- * offset as in the parsed text.
- */
-export function dataOf(document: Document, written: string, reader: DocumentReader): Json {
+/** Converts an error-free document to plain data. */
+export function dataOf(document: Document, reader: DocumentReader): Json {
   const { limits } = reader;
   let values = 0;
 
@@ -38,9 +35,7 @@ export function dataOf(document: Document, written: string, reader: DocumentRead
         return convert(item, [...path, i], depth + 1);
       });
     if (isMap<Node, Node | null>(at)) return convertMap(at.items, path, depth);
-    if (!isScalar(at)) return null;
-    check(at, path);
-    return scalar(at);
+    return isScalar(at) ? scalar(at) : null;
   };
 
   const convertMap = (pairs: readonly Pair<Node, Node | null>[], path: Path, depth: number): JsonObject => {
@@ -60,7 +55,6 @@ export function dataOf(document: Document, written: string, reader: DocumentRead
       const { key, value } = pair;
       if (!isScalar(key) || typeof key.value === 'object')
         return reader.fail('CONFIG_SYNTAX', startOf(key), path, 'a key must be a plain word');
-      check(key, path);
       const name = key.source ?? String(key.value);
       const inner = [...path, name];
       reader.mark?.(inner, startOf(value ?? key), startOf(key));
@@ -72,23 +66,11 @@ export function dataOf(document: Document, written: string, reader: DocumentRead
   const target = (alias: Alias, path: Path): Node => {
     const found = alias.resolve(document);
     if (found !== undefined) return found;
-    return reader.fail('CONFIG_SYNTAX', startOf(alias), path, ...UNKNOWN_ALIAS_ERROR);
-  };
-
-  const check = (node: Scalar, path: Path): void => {
-    const [start, end] = node.range ?? [0, 0];
-    const flaw = flawIn(written.slice(start, end));
-    if (flaw !== undefined) reader.fail(flaw.code, start + flaw.at, path, flaw.message, flaw.hint);
+    return reader.fail('CONFIG_SYNTAX', startOf(alias), path, UNKNOWN_ALIAS.message, UNKNOWN_ALIAS.hint);
   };
 
   return convert(document.contents, [], 0);
 }
-
-/** A message and a hint. They don't repeat the value, which may be a password. */
-export const UNKNOWN_ALIAS_ERROR = [
-  '* refers to an anchor in YAML, and no anchor has this name',
-  'Put the string in quotes',
-] as const;
 
 function startOf(node: Node | null | undefined): number {
   return node?.range?.[0] ?? 0;

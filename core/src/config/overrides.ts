@@ -1,13 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { isAlias, isMap, isScalar } from 'yaml';
 import type { JsonSchema } from '../runtime/json-schema.ts';
-import { dataOf, parseYaml } from './document.ts';
+import { type DocumentReader, dataOf, parseYaml } from './document.ts';
 import { type Draft, isObject, type Json, type Path } from './draft.ts';
 import { ENV_PREFIX, isLinkVariable, isSettingVariable, namesSection, SECRET_FILE } from './env-names.ts';
 import { ConfigError, type Origin } from './issue.ts';
 import { CONFIG_LIMITS } from './read-file.ts';
 import { CORE_SCHEMA } from './schema.ts';
-import { decodeText, plainText } from './text.ts';
+import { flawOf, refusedCharacterIn } from './syntax.ts';
+import { decodeText } from './text.ts';
 
 /**
  * Variable names look like `ROBUST_BROKERS__KAFKA__PORT`, with `__` between levels and `_` between the words of a name.
@@ -98,7 +99,7 @@ function parseSecret(given: string, origin: Origin, path: string): Json {
   checkLength(given, origin, path);
   const text = given.trim();
   if (/^["']/.test(text)) {
-    const { contents, errors } = parseYaml(plainText(text));
+    const { contents, errors } = parseYaml(text);
     if (errors.length === 0 && isScalar(contents) && contents.range[1] === text.length)
       return parseValue(given, origin, path);
   }
@@ -123,21 +124,21 @@ export function parseValue(given: string, origin: Origin, path: string): Json {
   checkLength(given, origin, path);
   // an env file from Windows leaves carriage returns on the values
   const text = given.trimEnd();
-  const document = parseYaml(plainText(text));
+  const document = parseYaml(text);
   const [problem] = [...document.errors, ...document.warnings];
   const isCollection = /^\s*[[{]/.test(text);
   // text such as `a: b: c` or `@x` is invalid YAML; accept it as a string unless it was meant to be a list or map
-  if (isCollection && document.warnings.some(({ code }) => code === 'TAG_RESOLVE_FAILED'))
-    throw overrideError(origin, path, 'the value is not valid YAML: a string with a leading ! needs quotes');
-  if (problem !== undefined && isCollection)
-    throw overrideError(origin, path, `the value is not valid YAML: ${problem.message.split('\n')[0]}`);
+  if (problem !== undefined && isCollection) {
+    const { message, hint } = flawOf(problem);
+    throw overrideError(origin, path, message, hint);
+  }
   if (problem !== undefined || isAlias(document.contents) || (isMap(document.contents) && !isCollection)) return text;
-  return dataOf(document, text, {
-    fail: (code, _offset, _path, message, hint) => {
-      throw new ConfigError([{ code, origin, path, message, ...(hint === undefined ? {} : { hint }) }]);
-    },
-    limits: CONFIG_LIMITS,
-  });
+  const fail: DocumentReader['fail'] = (code, _offset, _path, message, hint) => {
+    throw new ConfigError([{ code, origin, path, message, ...(hint === undefined ? {} : { hint }) }]);
+  };
+  const refused = refusedCharacterIn(text);
+  if (refused !== undefined) fail(refused.code, refused.offset, [], refused.message, refused.hint);
+  return dataOf(document, { fail, limits: CONFIG_LIMITS });
 }
 
 /** Matches an existing key, ignoring case and dashes. Otherwise converts the words to camel case. */

@@ -4,8 +4,8 @@ import { openFile } from '../runtime/fs/open-file.ts';
 import { dataOf, parseYaml } from './document.ts';
 import { Draft, dotted, type Path, put } from './draft.ts';
 import { type ConfigCode, ConfigError, type ConfigIssue, type Origin } from './issue.ts';
-import { mistakeNear, syntaxFlaws } from './syntax.ts';
-import { decodeText, plainText } from './text.ts';
+import { flawOf, refusedCharacterIn } from './syntax.ts';
+import { decodeText } from './text.ts';
 import { REFERENCE } from './variables.ts';
 
 export const CONFIG_LIMITS = {
@@ -23,13 +23,16 @@ export async function readConfigFile(file: string, shownAs: string = file): Prom
 
 /** @throws ConfigError */
 export function parseConfig(written: string, file: string): Draft {
-  const plain = plainText(written);
-  const { document, lines } = parseWithReferences(plain);
+  // a lone CR ends a line in YAML, but not for this parser, so a leading comment would hide the whole file
+  const text = written.replace(/\r(?!\n)/g, '\n');
+  const { document, lines } = parseWithReferences(text);
   const fail = (code: ConfigCode, offset: number, path: Path, message: string, hint?: string): never => {
     throw new ConfigError([issue(code, position(lines, file, offset), message, hint, path)]);
   };
   if (document === undefined) return fail('CONFIG_TOO_COMPLEX', 0, [], 'the file is nested too deeply');
-  const [first, ...rest] = syntaxFlaws([...document.errors, ...document.warnings], plain).map((flaw) =>
+  const refused = refusedCharacterIn(text);
+  const flaws = refused === undefined ? [...document.errors, ...document.warnings].map(flawOf) : [refused];
+  const [first, ...rest] = flaws.map((flaw) =>
     issue(flaw.code, position(lines, file, flaw.offset), flaw.message, flaw.hint),
   );
   if (first !== undefined) throw new ConfigError([first, ...rest.slice(0, 9)]);
@@ -38,16 +41,10 @@ export function parseConfig(written: string, file: string): Draft {
   draft.mark([], { kind: 'file', file, line: 0, column: 0 });
   const mark = (path: Path, value: number, key: number): void =>
     draft.mark(path, position(lines, file, value), position(lines, file, key));
-  const root = dataOf(document, written, { fail, mark, limits: CONFIG_LIMITS });
+  const root = dataOf(document, { fail, mark, limits: CONFIG_LIMITS });
   if (root === null) return draft;
-  if (typeof root !== 'object' || Array.isArray(root)) {
-    const { offset, message, hint } = mistakeNear(0, plain) ?? {
-      offset: 0,
-      message: 'the file must be a map of settings',
-      hint: 'Start with a line such as "data: ./data"',
-    };
-    return fail('CONFIG_TYPE', offset, [], message, hint);
-  }
+  if (typeof root !== 'object' || Array.isArray(root))
+    return fail('CONFIG_TYPE', 0, [], 'the file must be a map of settings', 'Start with a line such as "data: ./data"');
   for (const [key, value] of Object.entries(root)) put(draft.root, key, value);
   return draft;
 }

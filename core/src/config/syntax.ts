@@ -1,8 +1,7 @@
-import type { YAMLError } from 'yaml';
-import { UNKNOWN_ALIAS_ERROR } from './document.ts';
+import { CST, type ErrorCode, Lexer, type YAMLError } from 'yaml';
 import type { ConfigCode } from './issue.ts';
 
-/** A syntax error and its character offset in the file. */
+/** A problem in YAML text and its character offset. It never quotes the text, which may be a password. */
 export interface SyntaxFlaw {
   readonly code: ConfigCode;
   readonly offset: number;
@@ -10,101 +9,72 @@ export interface SyntaxFlaw {
   readonly hint?: string | undefined;
 }
 
-/**
- * Returns the common mistake that explains the parser's first error, if there is one. Otherwise returns the parser's
- * errors.
- */
-export function syntaxFlaws(errors: readonly YAMLError[], text: string): SyntaxFlaw[] {
-  const [first] = errors;
-  if (first === undefined) return [];
-  const mistake = first.code === 'DUPLICATE_KEY' ? undefined : mistakeNear(first.pos[0], text);
-  return mistake === undefined ? errors.map(flawOf) : [mistake];
+const QUOTE_IT = 'Put the string in quotes';
+
+export const UNKNOWN_ALIAS: Pick<SyntaxFlaw, 'message' | 'hint'> = {
+  message: '* refers to an anchor in YAML, and no anchor has this name',
+  hint: QUOTE_IT,
+};
+
+/** These replace the parser's messages that can quote the text, or that speak of its API. */
+const OWN_MESSAGES: { readonly [Code in ErrorCode]?: Partial<SyntaxFlaw> } = {
+  BAD_ALIAS: UNKNOWN_ALIAS,
+  BAD_DIRECTIVE: { message: 'not valid YAML: a leading % begins a directive', hint: QUOTE_IT },
+  BAD_DQ_ESCAPE: {
+    message: 'not valid YAML: an unknown escape sequence',
+    hint: 'Use single quotes: in double ones \\ begins an escape',
+  },
+  BAD_SCALAR_START: { message: 'not valid YAML: a plain string cannot begin with this character', hint: QUOTE_IT },
+  DUPLICATE_KEY: { code: 'CONFIG_DUPLICATE_KEY', message: 'this key appears twice', hint: 'Keep one of the two' },
+  MULTIPLE_DOCS: { message: 'a second document begins here', hint: 'Keep one, without a line --- between' },
+  TAG_RESOLVE_FAILED: { message: 'not valid YAML: a leading ! begins a tag', hint: QUOTE_IT },
+  UNEXPECTED_TOKEN: {
+    message: 'not valid YAML: unexpected text',
+    hint: 'Check the indentation and brackets, or put the string in quotes',
+  },
+};
+
+export function flawOf({ code, pos: [offset], message }: YAMLError): SyntaxFlaw {
+  return { code: 'CONFIG_SYNTAX', offset, message: `not valid YAML: ${message}`, ...OWN_MESSAGES[code] };
 }
 
-interface CommonMistake {
-  /** The match ends at the offending character. */
-  readonly pattern: RegExp;
-  /** The parser may report its error far from the mistake. */
-  readonly anywhere?: true;
-  /** The pattern applies only to block-style YAML, and is not a mistake in a JSON file. */
-  readonly block?: true;
-  readonly code?: ConfigCode;
-  readonly message: string;
-  readonly hint: string;
-}
-
-const COMMON_MISTAKES: readonly CommonMistake[] = [
+/** Characters that YAML accepts, but that would become part of a topic's or folder's name unnoticed. */
+const REFUSED_CHARACTERS = [
   {
-    pattern: /^[^#]*?[\uFFFD\0]/,
-    anywhere: true,
+    pattern: /[\uFFFD\0]/,
     code: 'CONFIG_ENCODING',
-    message: 'the file is not UTF-8 text',
-    hint: 'Save it as UTF-8; is it the right file?',
+    what: 'a character that is not UTF-8',
+    hint: 'Save the file as UTF-8',
   },
   {
-    pattern: /^\s*`(?=``)/,
-    anywhere: true,
-    message: 'a line with ``` is left over from the page that the text was copied from',
-    hint: 'Remove it',
+    // U+3000 is an ordinary character within Japanese text
+    pattern: /[\u0085\u00A0\u00AD\u1680\u2000-\u200B\u2028\u2029\u202F\u205F\u2060\uFEFF]|^\u3000|\u3000$/,
+    code: 'CONFIG_VALUE',
+    what: 'a no-break space or another invisible character',
+    hint: 'Type a space or remove it; if it is intended, write it as \\uXXXX in double quotes',
   },
-  { pattern: /^ *\t(?=\s*\S)/, block: true, message: 'the line begins with a tab', hint: 'Indent with spaces' },
   {
-    pattern: /^[^#]*?(?:[-:,[{]\s*|^\s*)[“”„‟‘’‚‛]/,
-    message: 'the quotes are typographic ones',
-    hint: 'Type plain quotes (")',
+    pattern: /^[“”„‟‘’‚‛«»‹›「」]/,
+    code: 'CONFIG_VALUE',
+    what: 'a typographic quote, which is not a quote in YAML',
+    hint: 'Type plain quotes (") or none',
   },
-  { pattern: /^[^#"']*?[：，]/, message: 'the line has a full-width colon or comma', hint: 'Type : or , and a space' },
-  {
-    pattern: /^(?:[^#"']|"[^"]*"|'[^']*')*?(?:[-:]\s|[,[])\s*!(?!!)/,
-    message: 'not valid YAML: a leading ! begins a tag',
-    hint: 'Put the string in quotes',
-  },
-  { pattern: /^\s*\/(?=[/*])/, message: 'this is not a comment in YAML', hint: 'Begin comments with #' },
-  {
-    pattern: /^\s*[A-Za-z]\w*:(?=[^\s/\\])/,
-    message: 'a space is missing after the colon',
-    hint: 'Write it as name: value',
-  },
-];
+] as const;
 
-/** Finds a common mistake in the line of this character or the line above. */
-export function mistakeNear(at: number, text: string): SyntaxFlaw | undefined {
-  const near = text.lastIndexOf('\n', text.lastIndexOf('\n', at - 1) - 1) + 1;
-  const candidates = /^\s*\{/.test(text) ? COMMON_MISTAKES.filter(({ block }) => block !== true) : COMMON_MISTAKES;
+/** Finds the first refused character outside comments. */
+export function refusedCharacterIn(text: string): SyntaxFlaw | undefined {
   let offset = 0;
-  for (const line of text.split('\n')) {
-    for (const { pattern, anywhere = false, code: own = 'CONFIG_SYNTAX', message, hint } of candidates) {
-      const [found] = anywhere || (offset >= near && offset <= at) ? (pattern.exec(line) ?? []) : [];
-      if (found !== undefined) return { code: own, offset: offset + found.length - 1, message, hint };
+  for (const token of new Lexer().lex(text)) {
+    // the lexer also yields markers that are not in the text
+    if (!text.startsWith(token, offset)) continue;
+    const isContent = token !== CST.BOM && CST.tokenType(token) !== 'comment';
+    for (const { pattern, code, what, hint } of isContent ? REFUSED_CHARACTERS : []) {
+      const at = token.search(pattern);
+      if (at < 0) continue;
+      const unit = token.charCodeAt(at).toString(16).toUpperCase().padStart(4, '0');
+      return { code, offset: offset + at, message: `found ${what} (U+${unit})`, hint };
     }
-    offset += line.length + 1;
+    offset += token.length;
   }
   return undefined;
-}
-
-function flawOf(error: YAMLError): SyntaxFlaw {
-  const [offset] = error.pos;
-  const code = 'CONFIG_SYNTAX';
-  const message = `not valid YAML: ${error.message.split('\n')[0]}`;
-  switch (error.code) {
-    case 'DUPLICATE_KEY':
-      return {
-        code: 'CONFIG_DUPLICATE_KEY',
-        offset,
-        message: 'this key appears twice',
-        hint: 'Keep one of the two',
-      };
-    case 'BAD_ALIAS':
-      return { code, offset, message: UNKNOWN_ALIAS_ERROR[0], hint: UNKNOWN_ALIAS_ERROR[1] };
-    case 'BAD_SCALAR_START':
-      return { code, offset, message, hint: 'Put the string in quotes' };
-    case 'BAD_DQ_ESCAPE':
-      return { code, offset, message, hint: 'Use single quotes: in double ones \\ begins an escape' };
-    case 'MULTIPLE_DOCS':
-      return { code, offset, message: 'a second document begins here', hint: 'Keep one, without a line --- between' };
-    case 'TAB_AS_INDENT':
-      return { code, offset, message, hint: 'Indent with spaces' };
-    default:
-      return { code, offset, message };
-  }
 }

@@ -8,7 +8,6 @@ import { type Draft, dotted, isObject, type Json, type Path } from './draft.ts';
 import { schemaFailureCause } from './formats.ts';
 import type { ConfigCode, ConfigIssue } from './issue.ts';
 import { pathFlaw } from './local-path.ts';
-import { accidentalKeyHint, mismatchHint, neverHint } from './mismatch.ts';
 import { narrowSchema } from './narrow-schema.ts';
 import { CORE_SCHEMA } from './schema.ts';
 import { isSecret, printableValue } from './secrets.ts';
@@ -169,7 +168,7 @@ function describe(error: ErrorObject, printable: unknown = error.data, isHidden 
         code: 'CONFIG_UNKNOWN_KEY',
         path: [...path, key],
         message: 'there is no such setting',
-        hint: accidentalKeyHint(key) ?? didYouMean(key, known),
+        hint: didYouMean(key, known),
       };
     }
     case 'required': {
@@ -191,12 +190,7 @@ function describe(error: ErrorObject, printable: unknown = error.data, isHidden 
         code: 'CONFIG_TYPE',
         path,
         message: `${given} is not ${unit === undefined ? typeName(params.type) : UNIT_EXAMPLES[unit]}`,
-        hint:
-          neverHint(printable, schema) ??
-          (Array.isArray(schema.enum)
-            ? `Write one of ${schema.enum.filter((one) => one !== null).join(', ')}`
-            : undefined) ??
-          mismatchHint(printable, { type: params.type, unit, properties: schema.properties }),
+        hint: acceptedValues(schema),
       };
     }
     case 'enum': {
@@ -274,6 +268,19 @@ function parsePointer(text: string): (string | number)[] {
 }
 
 /** A map or list is never quoted, because it may contain a secret. */
+/** What a setting accepts, beyond the name of its type. */
+function acceptedValues(schema: Record<string, unknown>): string | undefined {
+  if (Array.isArray(schema.enum)) return `Write one of ${schema.enum.filter((one) => one !== null).join(', ')}`;
+  const names = isObject(schema.properties) ? Object.keys(schema.properties) : [];
+  const takesNever = schema.allowNever === true || (schema.unit !== undefined && schema.minimum === -1);
+  const hints = [
+    names.length > 0 && names.length <= 16 && `Its settings are ${names.join(', ')}`,
+    takesNever && 'For no limit, write never',
+    schema.type === 'string' && 'Write it as text in quotes',
+  ];
+  return hints.filter(Boolean).join('. ') || undefined;
+}
+
 function show(value: unknown): string {
   if (Array.isArray(value)) return 'a list';
   if (isObject(value)) return 'a map';

@@ -200,6 +200,6 @@ test('a map or list of the wrong type is not quoted, because it may contain a se
 test('an invalid secret is not echoed in the error', () => {
   const schema = { type: 'object', properties: { key: { type: 'string', secret: true } } };
   expect(validateData({ key: 4711 }, schema)).toEqual([
-    { path: 'key', message: 'the value is not a string. Put it in quotes' },
+    { path: 'key', message: 'the value is not a string. Write it as text in quotes' },
   ]);
 });

@@ -51,10 +51,7 @@ test.each<readonly [string, string | Uint8Array]>([
     CLEAN_YAML.replace('\n', '\r\n').replace('data: ./store # beside this file\n', 'data: ./store # x\r'),
   ],
   ['with a comment in a legacy code page', Buffer.from(withEdits(["the plant's", 'the plant in Köln']), 'latin1')],
-  [
-    'with no-break spaces from a web page',
-    withEdits(['  port: ', '\u00A0\u00A0port:\u00A0'], ['64MiB', '64\u00A0MiB']),
-  ],
+  ['with anything in a comment', withEdits(["the plant's", '“the\u00A0plant”'])],
   [
     'with quoted numbers and booleans',
     withEdits(['shards: 4', 'shards: "4"'], ['19644', "'19644'"], ['false', '"false"']),
@@ -104,49 +101,72 @@ test('--set accepts the same value formats as the file', async () => {
 
 test.each<readonly [string, ConfigInput, string]>([
   ['UTF-16 without a byte-order mark', { yaml: utf16(CLEAN_YAML) }, 'is not UTF-8'],
-  ['a name in a legacy code page', { yaml: Buffer.from('data: ./Köln', 'latin1') }, '1:10: data: found a character'],
-  ['a no-break space in a name', { yaml: 'topics:\n  - match: "a\u00A0b"' }, '2:14: topics[0].match: found a no-break'],
+  [
+    'a name in a legacy code page',
+    { yaml: Buffer.from('data: ./Köln', 'latin1') },
+    '1:10: found a character that is not UTF-8',
+  ],
+  ['a no-break space in a name', { yaml: 'topics:\n  - match: "a\u00A0b"' }, '2:14: found a no-break space'],
+  ['no-break spaces as indentation', { yaml: 'admin:\n\u00A0 port: 1\n  host: x' }, '2:1: found a no-break space'],
   [
     'a byte-order mark between two concatenated files',
     { yaml: 'data: x\n\uFEFFadmin: {}' },
-    '2:1: found a byte-order mark (U+FEFF)',
+    '2:1: found a no-break space or another invisible character (U+FEFF)',
   ],
-  ['typographic quotes', { yaml: 'data: “./x”' }, '1:7: data: “ is not a quote'],
-  ['typographic quotes around a colon', { yaml: 'data: “a: b”' }, '1:7: the quotes are typographic'],
+  ['typographic quotes', { yaml: 'data: “./x”' }, '1:7: found a typographic quote'],
+  ['typographic quotes around a colon', { yaml: 'data: “a: b”' }, '1:7: found a typographic quote'],
   [
     'a tab after lines indented with spaces',
     { yaml: 'admin:\n  host: x\n\tport: 1' },
-    '3:1: the line begins with a tab. Indent with spaces',
+    '3:1: not valid YAML: Tabs are not allowed as indentation',
   ],
-  ['a code fence', { yaml: '```yaml\nadmin:\n  port: 1\n```' }, '1:1: a line with ```'],
-  ['a full-width colon', { yaml: 'data: x\nadmin：\n  port: 1' }, '2:6: the line has a full-width colon'],
-  ['no space after a colon', { yaml: 'admin:\n  port:1\n  host: x' }, '2:7: a space is missing after the colon'],
-  ['no space after the only colon', { yaml: 'admin:\n  port:1' }, 'Write a colon and a space after the name'],
+  [
+    'a code fence',
+    { yaml: '```yaml\nadmin:\n  port: 1\n```' },
+    '1:1: not valid YAML: a plain string cannot begin with this character',
+  ],
+  ['a full-width colon', { yaml: 'data: x\nadmin：\n  port: 1' }, '2:1: not valid YAML'],
+  ['no space after a colon', { yaml: 'admin:\n  port:1\n  host: x' }, '2:3: not valid YAML'],
+  ['no space after the only colon', { yaml: 'admin:\n  port:1' }, '2:3: admin: "port:1" is not a map of settings'],
   ['an unquoted asterisk', { yaml: 'topics:\n  - match: *' }, '2:12: * refers to an anchor in YAML'],
   [
     'an unquoted leading asterisk',
     { yaml: 'topics:\n  - match: *.eu' },
     '2:12: topics[0].match: * refers to an anchor in YAML',
   ],
-  ['a JavaScript comment', { yaml: '{\n  // here\n  "data": "x"\n}' }, 'Comments begin with #'],
+  ['a JavaScript comment', { yaml: '{\n  // here\n  "data": "x"\n}' }, 'robust.yaml:2:3: '],
   [
     'an M that could be months',
     { yaml: 'node: {drainTimeoutMs: 1M}' },
     '1:24: node.drainTimeoutMs: "1M" is not a duration',
   ],
-  ['a dot as thousands separator', { yaml: 'node: {id: 10.000}' }, 'Write 10000 or 10: it could be either'],
-  ['a comma as thousands separator', { yaml: 'node: {id: "1,500"}' }, 'Write 1500 or 1.5: it could be either'],
-  [
-    'a comma that ends a value',
-    { yaml: 'node: {id: 10,000}' },
-    'node.000: there is no such setting. Write numbers without commas',
-  ],
+  ['a dot as thousands separator', { yaml: 'node: {id: 10.000}' }, '1:12: node.id: "10.000" is not a whole number'],
+  ['a comma as thousands separator', { yaml: 'node: {id: "1,500"}' }, '1:12: node.id: "1,500" is not a whole number'],
+  ['a comma that ends a value', { yaml: 'node: {id: 10,000}' }, 'node.000: there is no such setting'],
   ['a key in another letter case', { yaml: 'Data: ./x' }, '1:1: Data: there is no such setting. Did you mean data?'],
   ['a required key in another letter case', { yaml: 'engines: {a: {Use: memory}}' }, 'Is Use a typo for it?'],
   ['a value in place of a map', { yaml: 'defaults: {retention: 10GB}' }, 'Its settings are ms, bytes'],
-  ['a number in place of a string', { yaml: 'admin: {host: 127}' }, '127 is not a string. Put it in quotes'],
-])('%s is rejected with its position and a hint', async (_, given, message) => {
+  ['a number in place of a string', { yaml: 'admin: {host: 127}' }, '127 is not a string. Write it as text in quotes'],
+])('%s is rejected with its position and cause', async (_, given, message) => {
   expect(await loadError(given)).toContain(message);
+});
+
+test.each([
+  '!hunter2',
+  '!hunter2!x y',
+  '|hunter2',
+  '>hunter2',
+  '"\\Uhunter22"',
+  '*hunter2',
+  '"a" hunter2',
+  ']hunter2',
+  '@hunter2',
+])('the password %s is not valid YAML, and is not printed', async (password) => {
+  for (const given of [
+    { yaml: `access:\n  adminPassword: ${password}\n` },
+    { sets: [`access={adminPassword: ${password}}`] },
+  ])
+    expect(await loadError(given)).not.toContain('hunter2');
 });
 
 test.each([

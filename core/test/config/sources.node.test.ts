@@ -50,5 +50,5 @@ test.each([
 test('an exclusion in the environment needs quotes', async () => {
   const given = (list) => ({ yaml: yamlWith('topics: a'), env: { ROBUST_SOURCES__OLD__TOPICS: list } });
   expect((await load(given('["*", "!a"]'))).sources[0].topics).toEqual(['*', '!a']);
-  expect((await loadIssues(given('["*", !a]'))).map(describeIssue).join()).toContain('needs quotes');
+  expect((await loadIssues(given('["*", !a]'))).map(describeIssue).join()).toContain('Put the string in quotes');
 });

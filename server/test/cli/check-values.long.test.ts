@@ -167,8 +167,8 @@ test.each([
   ['admin: { host: "" }', 'admin.host: "" has no host'],
   ['data: ""', 'data: "" is empty'],
   ['later: { topic: a/b }', 'is not a valid topic name'],
-  ['defaults: { retention: forever }', 'Did you mean never?'],
-  ['defaults: { retention: { ms: forever } }', 'Did you mean never?'],
+  ['defaults: { retention: forever }', 'For no limit, write never'],
+  ['defaults: { retention: { ms: forever } }', 'For no limit, write never'],
   ['defaults: { segment: 7 }', 'is not a map of settings'],
   ['defaults: { retention: 7 }', '7 has no unit'],
 ])('the schema error of %s names its cause', async (yaml, cause) => {
