@@ -33,13 +33,16 @@ import { promotedRow } from './promoted-row.ts';
 import { uncopiedState } from './uncopied-state.ts';
 
 // Not public API. Members that are marked as internal would be hidden from our other packages too.
-declare module '../adapter.ts' {
+declare module '../topic.ts' {
   interface Topic {
     /** Set while the topic is a read-only copy of a topic in another cluster. */
     readonly mirror?: TopicMirror;
     /** Set if the topic was a mirror. */
     readonly promoted?: Promoted;
   }
+}
+
+declare module '../shard.ts' {
   interface Shard {
     /**
      * Stores whole batches of a mirror's source at their own offsets, and passes over those below the log's end. Works
