@@ -44,7 +44,7 @@ export class NotCopied {
     this.#told = (await this.#ask(view)) ?? this.#told;
   }
 
-  /** See admin/topic-state-configs.ts. Undefined if the source does not tell, as in releases up to 0.1.2. */
+  /** See admin/topic-state-configs.ts. Undefined if the source does not tell. */
   async stateIn({ brokers }: SourceView, place: string, configurationKeys: string[]): Promise<TopicState | undefined> {
     const resources = [{ resourceType: RESOURCE_TYPES.broker, resourceName: STATE_PREFIX + place, configurationKeys }];
     const [told] = (await this.#client.request(brokers[0] ?? -1, 'DescribeConfigs', { resources })).results;

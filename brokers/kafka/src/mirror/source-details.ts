@@ -12,7 +12,7 @@ import {
 export type TopicConfigs = readonly { readonly name: string; readonly value: string; readonly isDefault?: true }[];
 
 export const TTL_CONFIG = 'robustmq.message.ttl.ms';
-/** An older release does not tell which topics are queues, but it creates each with its own -1 for these. */
+/** Shows a queue's topic at a source that does not send {@link QUEUE_CONFIG}: it has its own -1 for each of these. */
 const QUEUE_CONFIGS = ['retention.ms', 'retention.bytes', TTL_CONFIG];
 export const ASSUMED_QUEUE_ID = 'source';
 const ASSUMED_QUEUE = {

@@ -14,9 +14,6 @@ const AMQP = 'brokers.amqp.port=0';
 const PROMOTE = 'mirror promote --source old';
 const LOGIN = ['sasl.mechanism=PLAIN', 'sasl.user=mirror', `sasl.password=${PASSWORD}`];
 const RECIPE = ['read,describe-configs topic orders*', 'describe group *'];
-const STATE = ['__retained', '__sessions', '__later', '__queues', '__robust.rocketmq'].map(
-  (name) => `read topic ${name}`,
-);
 
 async function asDevice({ node }, options, use = async (_client) => {}) {
   const url = `mqtt://127.0.0.1:${portOf(node, 'mqtt')}`;
@@ -30,13 +27,12 @@ const retain = (site, name, payload) =>
 const subscribe = (site, clientId, filter) =>
   asDevice(site, { clientId, clean: false }, (client) => client.subscribeAsync(filter, { qos: 1 }));
 
-/** Without `describe` on the cluster, a source tells a mirror no more than release 0.1.1 does. */
 async function standbyOf(primary, ...rules) {
   await primary.addUser('mirror', ...RECIPE, ...rules);
   return startSite([AMQP, ...following(primary, ...LOGIN, 'groups=[]')]);
 }
 
-/** Like release 0.1.2, the source then tells which kinds of state it has used, but not for which topics. */
+/** The source then tells which kinds of state it has used, but not for which topics. */
 function withoutStateAnswers() {
   const { request } = SourceClient.prototype;
   const spy = vi.spyOn(SourceClient.prototype, 'request').mockImplementation(function (broker, api, body, ...rest) {
@@ -52,10 +48,9 @@ async function addApplication(site) {
   await site.http('PUT', '/api/permissions/%2F/app', { configure: '.*', write: '.*', read: '.*' });
 }
 
-describe.each([
-  ['tells its state', ['describe cluster']],
-  ['lets the mirror read its internal topics', STATE],
-])('a source that %s', (_, rules) => {
+describe('a source that tells its state', () => {
+  const rules = ['describe cluster'];
+
   test('is refused for the state on mirrored topics, until that is deleted', async () => {
     const primary = await startSite();
     for (const topic of ['orders-r', 'orders-s', 'other']) await primary.run(`topic create ${topic}`);
@@ -177,50 +172,40 @@ test("a RocketMQ group's offset stops the promotion of its own topic only", asyn
   await expect(standby.run(PROMOTE)).rejects.toThrow(/^\w+: orders: the source has RocketMQ groups[^;]*$/);
 }, 120_000);
 
-test('a source that neither tells nor shows its state is refused, with the permission that is missing', async () => {
+test('a source that does not tell its state is refused, with the permission that is missing', async () => {
   const primary = await startSite();
   await primary.run('pub orders one');
   const standby = await standbyOf(primary);
-  await expect(standby.run(PROMOTE)).rejects.toThrow(/does not tell whether it has MQTT sessions.*Read on __sessions/);
+  await expect(standby.run(PROMOTE)).rejects.toThrow(
+    /does not tell whether it has MQTT sessions.*describe the cluster/,
+  );
   await standby.run('mirror promote orders');
 }, 120_000);
 
-test('release 0.1.1 is promoted with the permissions that it documents, unless they show state', async () => {
-  const primary = await startSite();
-  await primary.run('pub orders one');
-  await subscribe(primary, 'reader', 'orders');
-  // that release tells nothing even to a user who may describe the cluster
-  const spy = vi.spyOn(SourceClient.prototype, 'mayDescribeCluster').mockResolvedValue(true);
-  onTestFinished(() => spy.mockRestore());
-  const standby = await standbyOf(primary, 'describe topic __sessions');
-  await expect(standby.run(PROMOTE)).rejects.toThrow(
-    /^[^;]*MQTT sessions[^;]*could not tell[^;]*Read on __sessions[^;]*$/,
-  );
-  await primary.run('acl add deny mirror describe topic __sessions');
-  const warning = /release 0\.1\.1 does not tell whether it has MQTT sessions.*could not tell.*Read on __sessions/;
-  expect(await standby.run(`${PROMOTE} --dry-run`)).toMatch(warning);
-  const output = await standby.run(PROMOTE);
-  expect(output).toMatch(/Not copied: .*any MQTT sessions/);
-  expect(output).toMatch(warning);
-  // that release has no separate topics
-  expect(output).not.toMatch(/may hide AMQP queues/);
-}, 120_000);
-
-test('release 0.1.2 is refused for state that it has used, until a permission shows that none is left', async () => {
+test('a source that tells only which kinds of state it has used is refused for them', async () => {
   const primary = await startSite();
   await primary.run('pub orders one');
   for (const payload of ['on', '']) await retain(primary, 'orders', payload);
   withoutStateAnswers();
   const standby = await standbyOf(primary, 'describe cluster');
   await expect(standby.run(PROMOTE)).rejects.toThrow(
-    /has used MQTT retained messages, but does not tell whether any are left.*could not tell.*Read on __retained/,
+    /has used MQTT retained messages, but does not tell whether any are left.*upgrade the source/,
   );
-  await primary.run('acl add allow mirror read topic __retained');
-  expect(await standby.run(PROMOTE)).toBe('Promoted orders. It accepts writes.\n');
+  expect(await standby.run('mirror promote orders')).toBe('Promoted orders. It accepts writes.\n');
+}, 120_000);
+
+test('a queue counts as not empty if the source does not tell what it has finished', async () => {
+  const primary = await startSite([AMQP]);
+  const channel = await channelOn(primary.node);
+  await channel.assertQueue('orders');
+  await send(channel, '', 'orders', 'waiting');
+  withoutStateAnswers();
+  const standby = await standbyOf(primary, 'describe cluster');
+  await expect(standby.run('mirror promote orders')).rejects.toThrow(/may not be empty.*upgrade the source/);
 }, 120_000);
 
 test.each([
-  ['planned', PROMOTE],
+  ['planned', 'mirror promote orders'],
   ['forced', `${PROMOTE} --force`],
 ])(
   'a %s promotion names the command that lets an application declare an inferred queue',
@@ -229,7 +214,7 @@ test.each([
     const before = await channelOn(primary.node);
     await before.assertQueue('orders');
     if (kind === 'forced') await send(before, '', 'orders', 'old');
-    const standby = await standbyOf(primary, ...STATE);
+    const standby = await standbyOf(primary);
     await expect.poll(() => standby.run('mirror verify orders'), { timeout: 20_000 }).toContain('orders: equal');
     if (kind === 'forced') await primary.node.stop();
     const output = await standby.run(promote);
@@ -362,7 +347,7 @@ describe('a queue in a separate topic', () => {
     expect(await standby.run(PROMOTE)).toBe('Promoted orders-log. It accepts writes.\n');
   }, 120_000);
 
-  test('cannot be ruled out for an older source, so the promotion says that and names the permission', async () => {
+  test('cannot be ruled out for a source that does not tell, so the promotion says that and names the permission', async () => {
     const { primary } = await withWaitingMessage('orders');
     withoutStateAnswers();
     const standby = await standbyOf(primary, 'describe cluster');
@@ -372,7 +357,7 @@ describe('a queue in a separate topic', () => {
     await expect(standby.run(PROMOTE)).rejects.toThrow('amqp-.orders: a queue reads it');
   }, 120_000);
 
-  test('with special characters cannot be ruled out for an older source, whatever the permissions', async () => {
+  test('with special characters cannot be ruled out for a source that does not tell, whatever the permissions', async () => {
     const { primary } = await withWaitingMessage('orders:high');
     withoutStateAnswers();
     const standby = await standbyOf(primary, 'describe cluster', 'read,describe-configs topic amqp-.orders*');
@@ -389,17 +374,9 @@ describe('a queue in a separate topic', () => {
     expect(output).not.toMatch(/special characters/);
   }, 120_000);
 
-  test('with special characters cannot be ruled out for release 0.1.1 either', async () => {
-    const { primary } = await withWaitingMessage('orders:high');
-    const spy = vi.spyOn(SourceClient.prototype, 'mayDescribeCluster').mockResolvedValue(true);
-    onTestFinished(() => spy.mockRestore());
-    const standby = await standbyOf(primary);
-    expect(await standby.run(PROMOTE)).toMatch(/^Warning: .*could not tell.*special characters/m);
-  }, 120_000);
-
   test('cannot be ruled out if the user may not describe the cluster', async () => {
     const { primary } = await withWaitingMessage('orders');
-    const standby = await standbyOf(primary, ...STATE);
-    expect(await standby.run(PROMOTE)).toMatch(/^Warning: .*AMQP queues.*could not tell.*amqp-\.orders\*/m);
+    const standby = await standbyOf(primary);
+    await expect(standby.run(PROMOTE)).rejects.toThrow('describe the cluster');
   }, 120_000);
 });

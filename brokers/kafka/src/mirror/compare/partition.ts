@@ -122,7 +122,7 @@ export function ttlAtSource({ mirror }: Topic): number {
   return mirror?.details?.settings.messageTtlMs ?? -1;
 }
 
-export function sourceLogOf(
+function sourceLogOf(
   { client, signal }: { readonly client: Source['client']; readonly signal: AbortSignal },
   route: Route,
   isCompacted: boolean,

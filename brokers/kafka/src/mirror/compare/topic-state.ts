@@ -1,6 +1,6 @@
 /**
- * Finds the topics that an internal topic still has state for. A source runs this for its mirror, and a mirror runs it
- * for an older source. It relies only on the keys, and on where ids and names are stored as JSON, as in every release.
+ * Finds the topics that an internal topic still has state for. A source runs this for its mirror. It relies only on the
+ * keys, and on where ids and names are stored as JSON.
  */
 import { readQueueRecord, SEPARATOR } from '@robustmq/broker-common/internal';
 import { expiresAt, type Pace, type Topic } from '@robustmq/core';

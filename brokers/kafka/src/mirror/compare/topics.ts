@@ -7,7 +7,7 @@ import type { MirrorContext } from '../context.ts';
 import { CannotFollow, reasonOf } from '../errors.ts';
 import type { Finding } from '../findings.ts';
 import type { Source } from '../source.ts';
-import { ASSUMED_QUEUE_ID, kindOf } from '../source-details.ts';
+import { ASSUMED_QUEUE_ID } from '../source-details.ts';
 import type { SourceView } from '../source-view.ts';
 import { settingsNotTaken } from '../topic-settings.ts';
 
@@ -25,18 +25,14 @@ export function topicsOfSource({ storage }: MirrorContext, name: string, source:
 
 /** Kafka lists only the topics that a user may describe, but refuses a request by name even for an absent one. */
 export async function checkPatterns(source: Source, view: SourceView): Promise<Finding[]> {
-  const { client, config, notCopied, discovery } = source;
+  const { client, config, notCopied } = source;
   const patterns = config.topics.filter((pattern) => !pattern.startsWith('!'));
   const exampleOf = (pattern: string): string => pattern.replaceAll('*', 'any-name').replaceAll('?', '_');
   await notCopied.round(view);
-  const amqp = notCopied.list().find((what) => what.includes('AMQP'));
-  // only release 0.1.1 tells nothing to a user who may describe the cluster, and it has no separate topics
-  const isSilent =
-    amqp?.startsWith('any ') && ![...discovery.topics.values()].some((one) => kindOf(one.configs).isComplete);
-  const hasQueues = amqp !== undefined && !(isSilent && (await client.mayDescribeCluster(view.brokers[0] ?? -1)));
+  const hasQueues = notCopied.list().some((what) => what.includes('AMQP'));
   const ofQueues = hasQueues ? patterns.map((pattern) => SEPARATE_QUEUE_PREFIX + pattern) : [];
   const hidden = hasQueues ? await notCopied.stateIn(view, SEPARATE_QUEUE_PREFIX, [...config.topics]) : undefined;
-  const mayLeaveRenamed = amqp !== undefined && !hidden && !patterns.some((one) => one === '*' || one === 'amqp-*');
+  const mayLeaveRenamed = hasQueues && !hidden && !patterns.some((one) => one === '*' || one === 'amqp-*');
   const { topics } = await client.metadata([...new Set([...patterns, ...ofQueues].map(exampleOf))]);
   const denied = topics.filter(({ errorCode }) => errorCode === ERRORS.TOPIC_AUTHORIZATION_FAILED);
   const isDenied = (pattern: string): boolean => denied.some(({ name }) => name === exampleOf(pattern));
