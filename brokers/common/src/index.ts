@@ -230,19 +230,9 @@ export {
 } from './schemas/schema.ts';
 export { Schemas } from './schemas/schemas.ts';
 export { hasSchema, subjectOf } from './schemas/topic-subjects.ts';
-export {
-  /** @deprecated */
-  askOwner,
-  /** @deprecated */
-  type OwnerQuestion,
-} from './state/ask-owner.ts';
 export { Coordinator, type CoordinatorOptions } from './state/coordinator.ts';
 export type { Where } from './state/coordinator-host.ts';
 export { DueTimes } from './state/due-times.ts';
-export {
-  /** @deprecated */
-  inTime,
-} from './state/in-time.ts';
 export type {
   CommandWithReply,
   /** @deprecated Use `CommandWithReply`. */

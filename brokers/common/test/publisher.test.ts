@@ -106,7 +106,6 @@ describe('the publisher', () => {
     publisher.publish(shard, record('a'), 800, sink, 1, 'n');
     expect(memory.used).toBe(800);
     expect(publisher.reserve(shard, 800)).toBeInstanceOf(Promise);
-    publisher.publishAtMostOnce(shard, record('dropped'), 800);
     await publisher.drain();
     expect(memory.used).toBe(0);
     expect(await valuesIn(shard)).toEqual([['a']]);
@@ -129,7 +128,7 @@ describe('the publisher', () => {
     const clock = new VirtualClock();
     const { publisher, shard, outcomes, sink } = await setup({ clock });
     shard.failures = [new StorageError('TIMEOUT', 'outcome unknown')]; // the fake still applies the append
-    publisher.publishAtMostOnce(shard, record('qos 0'), 0);
+    publisher.publish(shard, record('qos 0'), 0, undefined, 0, '');
     publisher.publish(shard, record('qos 1'), 0, sink, 1, 'n');
     await advanceInSteps(clock, 100);
     expect(outcomes).toEqual(['1 ok']);

@@ -108,12 +108,6 @@ export class Publisher {
     this.#publisherFor(shard).push({ record, bytes, sink, token, name });
   }
 
-  /** Fire and forget: the record is dropped if there is no capacity or the append fails. */
-  publishAtMostOnce(shard: Shard, record: RecordToWrite, bytes: number): void {
-    if (this.reserve(shard, bytes) !== undefined) this.#dropped.value++;
-    else this.#publisherFor(shard).push({ record, bytes, sink: undefined, token: 0, name: '' });
-  }
-
   /** Counts a message that was refused without notifying its sender, for example because it is too large. */
   tooLarge(): void {
     this.#dropped.value++;

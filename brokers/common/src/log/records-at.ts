@@ -16,8 +16,6 @@ export interface ReadBackOptions {
   readonly signal?: AbortSignal;
   /** How long to wait for a temporarily unreadable shard. Defaults to 0. */
   readonly timeoutMs?: number;
-  /** @deprecated Use {@link timeoutMs}. */
-  readonly patienceMs?: number;
   /** Called for each offset whose record was removed by compaction or retention. */
   gone(offset: number): void;
 }
@@ -26,7 +24,7 @@ export interface ReadBackOptions {
 export async function* recordsAt(
   shard: Shard,
   offsets: ArrayLike<number>,
-  { clock, signal, gone, patienceMs = 0, timeoutMs = patienceMs }: ReadBackOptions,
+  { clock, signal, gone, timeoutMs = 0 }: ReadBackOptions,
 ): AsyncGenerator<readonly StoredRecord[]> {
   const pace = new Pace(clock);
   const wanted = (at: number): number => offsets[at] ?? Number.POSITIVE_INFINITY;

@@ -114,11 +114,6 @@ export class DeadLetters {
     this.#writing.delete(key);
   }
 
-  /** @deprecated Use {@link write}. */
-  bury(pending: PendingDeadLetters): Promise<void> {
-    return this.write(pending);
-  }
-
   /** A shard's dead letters that were neither retried nor dropped, from an offset to its current end. */
   async *list(shard: Shard, from = 0): AsyncGenerator<DeadLetter> {
     const { clock, logger } = this.#options;

@@ -49,19 +49,9 @@ export class DispatchedQueue {
     return this.#ask(this.#id, 'takeTurn', { topicId: topic.id });
   }
 
-  /** @deprecated Use {@link beginEpoch}. */
-  takeTurn(topic: Topic): Promise<DispatcherEpoch | null> {
-    return this.beginEpoch(topic);
-  }
-
   /** Call this when the dispatcher stops delivering. */
   async endEpoch(topic: Topic, turn: DispatcherEpoch): Promise<void> {
     await this.#ask(this.#id, 'endTurn', { topicId: topic.id, turn });
-  }
-
-  /** @deprecated Use {@link endEpoch}. */
-  endTurn(topic: Topic, epoch: DispatcherEpoch): Promise<void> {
-    return this.endEpoch(topic, epoch);
   }
 
   /** Returns the stored progress in the shard, or null if the queue has not started in the topic. */

@@ -130,11 +130,6 @@ export class SchemaStore {
     return this.#subjectsById.get(id) ?? new Set();
   }
 
-  /** @deprecated Use {@link subjectsWith}, which does not copy. */
-  holdersOf(id: number): string[] {
-    return [...this.subjectsWith(id)];
-  }
-
   /** Ids of the schemas that refer to a version of this subject. */
   referrersOf(subject: string): number[] {
     return [...(this.#referrers.get(subject) ?? [])];
