@@ -4,10 +4,7 @@
 export const MAX_LOGIN_FRAME_BYTES = 16_384;
 /** Values in a field table of 0-9-1 or in a list, map or array of 1.0, including nested ones. */
 export const MAX_VALUES = 10_000;
-/**
- * The limit on values when a stored message is decoded: as many as earlier releases accepted in a frame of the default
- * size.
- */
+/** The limit on values when a stored message is decoded: as many as fit in a frame of the default size. */
 export const MAX_STORED_VALUES = 131_072;
 export const MAX_HEADERS = 1000;
 /** Routing keys in each of the headers `CC` and `BCC`. */

@@ -20,12 +20,12 @@ export { lruSet } from './access/lru-set.ts';
 export { compileNamePattern, type NamePattern, patternFor } from './access/name-pattern.ts';
 export { PasswordChecks } from './access/password-checks.ts';
 export { HASH_ALGORITHMS } from './access/password-hash.ts';
-export { PasswordRevocations } from './access/password-revocations.ts';
 export { digestOf } from './access/rows.ts';
 export { allowsTopicName, deniesTopic, hasExclusion, reachesNamedTopic } from './access/rules.ts';
 export { keysOfSalted, scramProof } from './access/scram.ts';
 export { SecretKeys } from './access/secret-keys.ts';
 export { newPassword } from './access/secrets.ts';
+export { PasswordRevocations } from './access/stored/password-revocations.ts';
 export { type StoredPrincipal, storedPrincipal } from './access/stored-principal.ts';
 export { isUnexpandedPassword, UNEXPANDED_PASSWORD } from './access/unexpanded-password.ts';
 export { hasSamePassword } from './access/user-import.ts';
@@ -144,7 +144,6 @@ export {
   LEFTOVER_ANNOTATION,
   returnsToQueue,
   SHARED_TOPIC,
-  SUSPENSION_ANNOTATION,
   shouldBeShared,
   TEMPORARY_ANNOTATION,
   withSharing,

@@ -16,7 +16,7 @@ import { isDelayed, parseDelayed } from './delayed.ts';
 import type { RetainedMessages } from './retained/retained-messages.ts';
 
 export interface Sender {
-  /** Undefined for a will that an earlier release stored. */
+  /** Undefined for a stored will without an author. */
   readonly principal: Principal | undefined;
   /**
    * The publisher's client id. It is stored with the record, so that No Local subscriptions can skip their client's own

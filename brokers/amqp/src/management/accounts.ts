@@ -11,7 +11,7 @@ const MAX_ACCOUNT_BYTES = 65_536;
 export interface Account {
   readonly tags: readonly string[];
   readonly permissions: readonly HostPermission[];
-  /** Permissions that are being replaced or removed, and whose rules may still exist. */
+  /** Permissions that were being replaced when a node crashed, and whose rules may still exist. */
   readonly previous: readonly HostPermission[];
   readonly topicPermissions: readonly TopicPermission[];
 }
@@ -66,7 +66,7 @@ export class Accounts {
         const before = accountIn(current);
         const amqp = { ...before, ...update(before) };
         if (JSON.stringify({ ...amqp, previous: [] }).length > MAX_ACCOUNT_BYTES)
-          throw badRequest(`the permissions of a user may total ${MAX_ACCOUNT_BYTES} bytes: use access rules instead`);
+          throw badRequest(`the tags of a user may total ${MAX_ACCOUNT_BYTES} bytes`);
         return { ...current, amqp };
       },
     });

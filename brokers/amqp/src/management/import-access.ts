@@ -1,16 +1,15 @@
 /** Imports the users and permissions of a definitions file. An item that throws is reported as skipped. */
 import type { UserRow } from '@robustmq/broker-common';
 import { AccessStore, hasSamePassword } from '@robustmq/broker-common/internal';
-import type { AccessRule } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { Accounts, ADMIN_TAG } from './accounts.ts';
 import { badRequest, type Call } from './call.ts';
 import { type Json, parseName } from './json.ts';
 import { replacing } from './not-replaced.ts';
 import type { Overwritten } from './overwritten.ts';
-import { Permissions, restrictedRights } from './permission-changes.ts';
-import { RIGHTS } from './permission-rules.ts';
+import { Permissions } from './permission-changes.ts';
 import { parsePattern, parsePermission, parseTopicPermission } from './permissions.ts';
+import { RIGHTS } from './rights.ts';
 import { parseUser, putUser } from './users.ts';
 
 /** The empty pattern would still match the empty routing key. */
@@ -118,11 +117,6 @@ export async function importTopicPermission(
         (reason) => problems.push(reason),
       ) ?? NO_ROUTING_KEY,
   );
-  const restricted = restrictedRights(permission);
-  const name = call.topology.store.topicOf(vhost, permission.exchange);
-  const rules = restricted.map(
-    (operation): AccessRule => ({ effect: 'deny', user, host: '*', operation, resource: 'topic', name }),
-  );
   const [row] = await permissions.list(user);
   const stored = row?.topicPermissions.find((each) => each.vhost === vhost && each.exchange === permission.exchange);
   if (stored?.write !== permission.write || stored.read !== permission.read) {
@@ -144,7 +138,7 @@ export async function importTopicPermission(
       `import the topic permission ${JSON.stringify({ user, ...permission })}${overwritten.rights(changes)}`,
     );
   }
-  await permissions.translated.reportRemaining(rules, (reason) => skip(`imported, but ${reason}`));
+  await permissions.translated.reportDenials(user, permission, (reason) => skip(`imported, but ${reason}`));
   if (problems.length > 0) throw badRequest(`${problems.join('; ')}. Such a pattern allows no routing key`);
 }
 
@@ -168,11 +162,7 @@ export async function importPermission(
   await replacing(isReplacing, () => permissions.set(user, permission));
   const changes = RIGHTS.map((right) => ({ user, vhost, right, from: stored?.[right] ?? '', to: permission[right] }));
   call.changed(`import the permissions ${JSON.stringify({ user, ...permission })}${overwritten.rights(changes)}`);
-  // an earlier import may have translated these patterns, or wider ones
-  const { translated } = permissions;
-  const wider = await translated.overridingRules(user, vhost, permission);
-  const rules = [...translated.rulesOf(user, permission), ...wider];
-  await translated.reportRemaining(rules, (reason) => skip(`imported, but ${reason}`));
+  await permissions.translated.reportLeftFor(user, vhost, permission, (reason) => skip(`imported, but ${reason}`));
 }
 
 function orReport<T>(parse: () => T, report: (reason: string) => void): T | undefined {
@@ -184,7 +174,7 @@ function orReport<T>(parse: () => T, report: (reason: string) => void): T | unde
   }
 }
 
-/** @param reportRules is told of the rules that an earlier release has imported for a refused `guest` */
+/** @param reportRules is told of the access rules that a refused `guest` still has */
 async function targetOf(
   call: Call,
   item: Json,
@@ -198,8 +188,7 @@ async function targetOf(
   const permissions = new Permissions(call);
   const { accounts, translated } = permissions;
   if (user !== 'guest' || (await accounts.find(user)) !== undefined) return { permissions, user, vhost };
-  if (reportRules !== undefined)
-    await translated.reportRemaining(await translated.overridingRules(user, vhost, undefined), reportRules);
+  if (reportRules !== undefined) await translated.reportLeftFor(user, vhost, undefined, reportRules);
   throw badRequest('guest is not imported, and a later user of that name would inherit this: add the user first');
 }
 

@@ -45,12 +45,11 @@ export class MessageStats {
     this.#ctx = ctx;
   }
 
-  /** `totals` is undefined if the queue's node runs an earlier release. */
-  async of(known: KnownQueue, totals: QueueTotals | undefined): Promise<Stats> {
-    const stats = totals === undefined ? {} : this.#sample(known, totals);
-    if (known.identity.node !== undefined || totals?.published === 0) return stats;
+  async of(known: KnownQueue, totals: QueueTotals): Promise<Stats> {
+    const stats = this.#sample(known, totals);
+    if (known.identity.node !== undefined || totals.published === 0) return stats;
     const rate = await this.#publishRate(known).catch(() => undefined);
-    return rate === undefined ? stats : { ...stats, publish: { total: totals?.published ?? 0, rate } };
+    return rate === undefined ? stats : { ...stats, publish: { total: totals.published ?? 0, rate } };
   }
 
   /** For a queue from `idleCounts`. */

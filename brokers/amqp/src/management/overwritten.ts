@@ -1,5 +1,5 @@
 import { ADMIN_TAG } from './accounts.ts';
-import { matchesEverything, type Right } from './permission-rules.ts';
+import { matchesEverything, type Right } from './rights.ts';
 
 interface WidenedPermission {
   readonly user: string;

@@ -4,10 +4,9 @@ import {
   type PermissionsRow,
   type TopicPermission,
 } from '@robustmq/broker-common/internal';
+import { permissionsIn, TranslatedPermissions } from '../stored/translated-permissions.ts';
 import { Accounts, type User } from './accounts.ts';
 import { badRequest, type Call } from './call.ts';
-import { matchesEverything } from './permission-rules.ts';
-import { permissionsIn, TranslatedPermissions } from './translated-permissions.ts';
 
 /** Reads and changes permissions, whether they are stored as patterns or were translated to rules. */
 export class Permissions {
@@ -104,13 +103,6 @@ export class Permissions {
       topicPermissions: topicPermissions.filter((each) => each.vhost !== vhost),
     }));
   }
-}
-
-export function restrictedRights(permission: TopicPermission): ('write' | 'read')[] {
-  // `.+` does not match the empty routing key
-  return (['write', 'read'] as const).filter(
-    (right) => !matchesEverything(permission[right]) || permission[right].includes('+'),
-  );
 }
 
 function withPermission<P extends { readonly vhost: string; readonly exchange?: string }>(

@@ -4,10 +4,11 @@ import type { TaggedResource } from '@robustmq/broker-common/internal';
 import { storedPrincipal } from '@robustmq/broker-common/internal';
 import type { FieldTable } from '../model/message.ts';
 import { unappliedExchangeArguments, unappliedQueueArguments } from '../queue/unapplied.ts';
+import { importedAsPolicies } from '../stored/imported-policies.ts';
 import { type KnownExchange, type KnownHost, type KnownQueue, policiesOf } from '../topology/catalog.ts';
 import { ClientContext } from '../topology/client-context.ts';
-import { digestOf, type PolicyEntry } from '../topology/entries.ts';
-import { comparableTable, loadTable, saveTable } from '../topology/fields.ts';
+import type { PolicyEntry } from '../topology/entries.ts';
+import { loadTable, saveTable } from '../topology/fields.ts';
 import { typeOf } from '../topology/policies/applied.ts';
 import {
   argumentOf,
@@ -17,7 +18,6 @@ import {
   isKnownKey,
   isSupportedKey,
 } from '../topology/policies/definition.ts';
-import { patternFor } from '../topology/policies/pattern.ts';
 import { allowPolicy } from '../topology/policies/policy-rights.ts';
 import { APPLY_TO, type KnownPolicy } from '../topology/policies/policy-set.ts';
 import { badRequest, type Call, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
@@ -79,8 +79,7 @@ export function isOperatorPolicy(parameter: Json): boolean {
 export async function importPolicy(call: Call, vhost: string, item: Json): Promise<string | undefined> {
   const isOperator = isOperatorPolicy(item);
   const json = isOperator ? parseObject(item.value, 'value') : item;
-  // earlier releases did not need a name
-  const name = item.name ?? `imported-${digestOf([JSON.stringify(item)])}`;
+  const { name } = item;
   const host = call.topology.catalog.host(vhost);
   if (host === undefined) throw badRequest(`vhost ${vhost} not found`);
   const existing = policiesOf(host, { isOperator }).get(String(name));
@@ -196,21 +195,4 @@ function policyToJson({ vhost, name, pattern, applyTo, definition, priority }: K
 function policyWithUnappliedKeys(policy: KnownPolicy): Json {
   const keys = unappliedKeys(policy.definition, policy.isOperator);
   return { ...policyToJson(policy), ...(keys.length > 0 && { unapplied_keys: keys }) };
-}
-
-/** Builds policies that give the same names the arguments that an import under an earlier release gave them. */
-function importedAsPolicies(targets: readonly (KnownQueue | KnownExchange)[]): Json[] {
-  const groups = new Map<string, { readonly json: Json; readonly names: string[] }>();
-  for (const target of targets) {
-    const { kind, name, imported, applied } = target;
-    if (imported.size === 0 || applied.regular.policy !== undefined) continue;
-    const vhost = target.kind === 'queue' ? target.identity.vhost : target.vhost;
-    const id = digestOf([vhost, kind, comparableTable(imported)]);
-    const definition = tableToJson(definitionFrom(imported));
-    const json = { vhost, name: `imported-${id}`, 'apply-to': `${kind}s`, priority: 0, definition };
-    const group = groups.get(id) ?? { json, names: [] as string[] };
-    groups.set(id, group);
-    group.names.push(name);
-  }
-  return [...groups.values()].map(({ json, names }) => ({ ...json, pattern: patternFor(names) }));
 }

@@ -71,7 +71,7 @@ export async function inspectQueue(call: Call, known: KnownQueue): Promise<Inspe
   const withTotals = needsStats(call);
   const counts = await known.queue.counts({ isUse: false, withTotals }).catch(() => undefined);
   if (counts === undefined) return {};
-  return withTotals ? { counts, stats: await call.managed.stats.of(known, counts.totals) } : { counts };
+  return counts.totals ? { counts, stats: await call.managed.stats.of(known, counts.totals) } : { counts };
 }
 
 function needsStats({ request }: Call): boolean {

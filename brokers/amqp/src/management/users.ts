@@ -1,4 +1,5 @@
 import type { PasswordHash, UserChange } from '@robustmq/broker-common';
+import { checkRoleAllows } from '../stored/translated-permissions.ts';
 import { Accounts, ADMIN_TAG, type User } from './accounts.ts';
 import {
   badRequest,
@@ -12,7 +13,6 @@ import {
 } from './call.ts';
 import { type Json, parseObject, parseTags } from './json.ts';
 import { listing } from './listing.ts';
-import { checkRoleAllows } from './translated-permissions.ts';
 
 const ALGORITHMS = [
   ['rabbit_password_hashing_sha256', 'sha256-salt-password'],

@@ -109,7 +109,7 @@ export interface QueueCounts {
   /** The messages that wait to be dead-lettered, if there are any, and the size of their bodies. */
   readonly held?: { readonly count: number; readonly bytes: number };
   readonly consumers: number;
-  /** Only if asked for. Absent if the serving node runs an earlier release. */
+  /** Only if asked for. */
   readonly totals?: QueueTotals;
 }
 

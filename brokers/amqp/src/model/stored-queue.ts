@@ -23,7 +23,7 @@ export interface QueueIdentity extends QueueDeclaration, TopicChoice {
   readonly node: number | undefined;
   /**
    * The user whose permissions apply to the queue's dead letters; another user may take over the dead-letter route.
-   * Earlier releases did not store this field.
+   * Without one, dead letters are not checked.
    */
   deadLetterUser?: StoredPrincipal | undefined;
   /** The dead-letter exchange comes from a policy, so no user's permissions apply to it. */

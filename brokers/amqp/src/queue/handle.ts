@@ -2,7 +2,7 @@
  * A node's handle to a queue. When the queue moves to another serving node, the handle follows it and reattaches its
  * consumers.
  */
-import { isStorageError, type RecordToWrite, RobustError, StorageError, sleep, type Topic } from '@robustmq/core';
+import { type RecordToWrite, RobustError, StorageError, sleep, type Topic } from '@robustmq/core';
 import { Backoff, type HandoverFollower } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
@@ -239,11 +239,7 @@ export class QueueHandle implements StoredQueue {
     try {
       const server = this.#resolveServer();
       if (server === undefined) throw new QueueMovedError('no node serves it');
-      if (!(server instanceof Relay)) return await server.counts();
-      // a node running an earlier release answers only through the relay
-      return await countsAt(this.#shared, server.node, id).catch((error: unknown) =>
-        isStorageError(error, 'NOT_SUPPORTED') ? server.counts() : Promise.reject(error),
-      );
+      return await (server instanceof Relay ? countsAt(this.#shared, server.node, id) : server.counts());
     } catch (cause) {
       const details = { cause, retryable: !this.#isClosed };
       throw new StorageError(

@@ -50,7 +50,7 @@ export class HeldElsewhere {
       this.#counts.get(queue.node === undefined ? (storage.topic(topicOfQueue(queue))?.id ?? '') : queue.id) ?? 0;
   }
 
-  /** A node that does not answer, or runs an earlier release, adds nothing. Never rejects. */
+  /** A node that does not answer adds nothing. Never rejects. */
   async #refresh(): Promise<void> {
     const { clock, storage, node, nodes } = this.#shared;
     this.#refreshAt = Number.POSITIVE_INFINITY;

@@ -26,7 +26,7 @@ export class IdleCounts {
     return this.#service.serve((idleMs) => this.#countLocal(idleMs));
   }
 
-  /** A node that does not answer, or runs an earlier release, adds nothing. */
+  /** A node that does not answer adds nothing. */
   async collect(idleMs: number): Promise<Map<string, QueueCounts>> {
     const { storage, node, nodes } = this.#shared;
     const others = nodes === undefined ? [] : otherNodeIds(storage, node.id);

@@ -5,9 +5,8 @@ import { claim, claimChanges, isClaimedBy } from './topic-claim.ts';
 const RETRY_MS = 1000;
 
 /**
- * Claims topics that were not claimed at declaration: those of queues declared by an earlier release, and those deleted
- * and recreated while their queue existed. Also updates claims after a policy has changed. Claims run one at a time,
- * because after an upgrade every queue needs a commit to Meta.
+ * Claims each topic that lacks its queue's claim, such as one that was deleted and recreated while its queue existed.
+ * Also updates claims after a policy has changed. Claims run one at a time, because each needs a commit to Meta.
  */
 export class LateClaims {
   readonly #ctx: Pick<BrokerContext, 'storage' | 'clock' | 'logger'>;

@@ -37,7 +37,7 @@ export type RelayCommand =
       readonly type: 'settle';
       readonly delivery: number;
       readonly outcome: 'ack' | 'requeue' | 'reject' | 'unsent';
-      /** An earlier release ignores these. `headers` is an encoded field table. */
+      /** `headers` is an encoded field table. */
       readonly details?: { readonly isReleased: boolean; readonly headers: Uint8Array | undefined };
     }
   | { readonly type: 'renew' | 'end' };
@@ -46,7 +46,7 @@ export interface RelayedDelivery {
   readonly delivery: number;
   readonly record: RecordToWrite;
   readonly redelivered: boolean;
-  /** Absent on a first delivery, and from an earlier release. */
+  /** Absent on a first delivery. */
   readonly failures?: number;
 }
 

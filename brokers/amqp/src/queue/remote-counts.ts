@@ -18,7 +18,6 @@ export function serveCounts(shared: QueueServices, served: (queue: string) => Se
   });
 }
 
-/** @throws NOT_SUPPORTED if the node runs an earlier release */
 export function countsAt(shared: QueueServices, node: number, queue: string): Promise<QueueCounts> {
   return countsService(shared).call(node, queue);
 }

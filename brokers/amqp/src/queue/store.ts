@@ -13,7 +13,7 @@ import type { QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore, StoredQueue, TopologyCallbacks } from '../model/stored-queue.ts';
 import { UnappliedLog } from '../model/unapplied-log.ts';
 import { type AmqpSettings, DEFAULT_UNACKNOWLEDGED_BYTES } from '../settings.ts';
-import { releaseAbandonedClaims } from './abandoned-claims.ts';
+import { releaseAbandonedClaims } from '../stored/abandoned-claims.ts';
 import type { QueueServices } from './backing.ts';
 import { QueueHandle } from './handle.ts';
 import { HeldElsewhere } from './held-elsewhere.ts';

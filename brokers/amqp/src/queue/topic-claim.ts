@@ -14,7 +14,6 @@ import {
   LEAVES_QUEUE_ANNOTATION,
   MAX_PRIORITY_ANNOTATION,
   SHARED_TOPIC,
-  SUSPENSION_ANNOTATION,
   TEMPORARY_ANNOTATION,
 } from '@robustmq/broker-common/internal';
 import {
@@ -27,6 +26,7 @@ import {
 } from '@robustmq/core';
 import { DURABLE_ANNOTATION, holdAnnotations, holdOn, QUEUE_NAME_ANNOTATION } from '@robustmq/core/internal';
 import type { QueueIdentity } from '../model/stored-queue.ts';
+import { retentionForClaim, retentionToRestore, SUSPENSION_ANNOTATION } from '../stored/replaced-settings.ts';
 import { NEVER, type QueueRules, refusesWhenFull } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 
@@ -52,15 +52,6 @@ const NOTHING = { ms: 0, bytes: 0 } as const;
 
 type Annotations = NonNullable<TopicOverrides['annotations']>;
 type Retention = NonNullable<TopicOverrides['retention']>;
-
-/**
- * The value of {@link SUSPENSION_ANNOTATION}. `own` holds the topic's overrides to restore; null means that it
- * had none.
- */
-interface Suspension extends Readonly<TopicSettings['retention']> {
-  readonly queue: string;
-  readonly own: { readonly ms: number | null; readonly bytes: number | null };
-}
 
 /** Whether the topic was created for this queue. Otherwise it existed before, and outlives the queue. */
 export function isCreatedFor(topic: Topic, { id }: QueueIdentity): boolean {
@@ -96,7 +87,7 @@ export async function wouldRestrict(storage: StorageAdapter, topic: Topic, rules
 
 /**
  * The annotations with which a queue claims its topic. `isNew` means that the queue is being declared; only then are
- * priorities enforced, so queues from earlier releases keep accepting records in any shard.
+ * priorities enforced. A topic that is claimed later keeps accepting records in any shard.
  */
 export function claimOf(
   { identity, rules, broker }: QueueSpec,
@@ -121,8 +112,8 @@ export function isClaimedBy(topic: Topic, { id }: QueueIdentity): boolean {
 }
 
 /**
- * The changes that a claimed topic needs after a policy has changed the queue's rules, or because an earlier release
- * stored the hold. Undefined if there are none.
+ * The changes that make a stored claim match its queue, for example after a policy has changed the queue's rules.
+ * Undefined if there are none.
  */
 export function claimChanges(topic: Topic, spec: QueueSpec): TopicOverrides | undefined {
   const { identity, rules } = spec;
@@ -134,11 +125,11 @@ export function claimChanges(topic: Topic, spec: QueueSpec): TopicOverrides | un
     ...(isUnmarked && { [TEMPORARY_ANNOTATION]: 'true' }),
     ...(identity.durable && !topic.annotations?.[DURABLE_ANNOTATION] && { [DURABLE_ANNOTATION]: 'true' }),
   };
-  const upgrade = Object.keys(missing).length > 0 ? { annotations: missing } : undefined;
+  const completion = Object.keys(missing).length > 0 ? { annotations: missing } : undefined;
   if (rules.type === 'stream') {
     const retention = heldRetentionOf(rules, topic.annotations?.[FOLLOWS_ANNOTATION] !== undefined);
     const changed = LIMITS.filter((limit) => hold.retention?.[limit] !== retention[limit]);
-    if (changed.length === 0) return upgrade;
+    if (changed.length === 0) return completion;
     // an operator may have set the other limit on the topic
     const overrides = Object.fromEntries(changed.map((limit) => [limit, retention[limit]]));
     return {
@@ -147,8 +138,8 @@ export function claimChanges(topic: Topic, spec: QueueSpec): TopicOverrides | un
     };
   }
   const needsGuard = refusesWhenFull(rules) || topic.annotations?.[MAX_PRIORITY_ANNOTATION] !== undefined;
-  if (needsGuard === (topic.annotations?.[GUARDED_ANNOTATION] !== undefined)) return upgrade;
-  return { annotations: { ...upgrade?.annotations, [GUARDED_ANNOTATION]: needsGuard ? 'true' : null } };
+  if (needsGuard === (topic.annotations?.[GUARDED_ANNOTATION] !== undefined)) return completion;
+  return { annotations: { ...completion?.annotations, [GUARDED_ANNOTATION]: needsGuard ? 'true' : null } };
 }
 
 /** Claims the topic for the queue, or brings the claim up to date. Idempotent. */
@@ -159,7 +150,7 @@ export async function claim(storage: StorageAdapter, topic: Topic, spec: QueueSp
   // only the declaration replaces a restored hold, after it has stored where the queue starts
   const isRestored = restoredStarts(topic) !== undefined;
   if (isRestored && !isNew) return;
-  const { retention, suspended } = retentionChange(topic, spec);
+  const retention = retentionForClaim(topic, spec.identity.id, retentionOf(spec.rules));
   const creator = topic.annotations?.[CREATED_FOR_ANNOTATION];
   const inheritsTopic = isRestored && creator !== undefined && creator !== SHARED_TOPIC;
   const isOwnTopic = inheritsTopic || isCreatedFor(topic, spec.identity);
@@ -171,7 +162,7 @@ export async function claim(storage: StorageAdapter, topic: Topic, spec: QueueSp
     // a configured topic takes the same messages as if the queue had created it
     ...(isNew && (isNamed || isShared) && { [LARGE_MESSAGES_ANNOTATION]: 'true' }),
     ...(inheritsTopic && { [CREATED_FOR_ANNOTATION]: spec.identity.id }),
-    [SUSPENSION_ANNOTATION]: suspended === undefined ? null : JSON.stringify(suspended),
+    [SUSPENSION_ANNOTATION]: null,
   };
   await storage.alterTopic(topic.name, { retention, annotations });
 }
@@ -183,7 +174,7 @@ export async function release(
   spec: QueueSpec,
   more: Annotations,
 ): Promise<void> {
-  const retention = suspendedRetention(topic, spec);
+  const retention = retentionToRestore(topic, spec.identity.id, retentionOf(spec.rules));
   if (!isClaimedBy(topic, spec.identity) && Object.keys(retention).length === 0) return;
   await removeClaim(storage, topic, retention, more);
 }
@@ -269,22 +260,6 @@ export async function moveHold(
   await storage.alterTopic(topic.name, { annotations: holdAnnotations({ ...hold, keeps: ARCHIVED, from: floors }) });
 }
 
-/** What a new claim does with a retention that an earlier release has suspended. */
-function retentionChange(
-  topic: Topic,
-  spec: QueueSpec,
-): { readonly retention: Retention; readonly suspended?: Suspension } {
-  const queue = spec.identity.id;
-  // a stream's limits could be shorter than the retention that an operator's rule gives the topic
-  const mayReplace = spec.rules.type !== 'stream';
-  const earlier = suspensionOf(topic);
-  if (earlier === undefined || earlier.queue === queue) return { retention: suspendedRetention(topic, spec) };
-  // An older node deleted the previous queue without releasing its claim. The new queue inherits the replaced
-  // retention, which also protects its messages on nodes that ignore holds.
-  if (mayReplace) return { retention: {}, suspended: { ...earlier, queue } };
-  return { retention: retentionToRestore(topic, earlier.queue, UNLIMITED) };
-}
-
 /**
  * True for a topic without settings of its own that has never had a record, such as one that was created automatically
  * for a waiting Kafka consumer. A queue needs no more rights for it than for a new topic.
@@ -323,25 +298,4 @@ function removesEarly({ cleanup, retention, messageTtlMs = -1 }: TopicSettings, 
     (limit) => retention[limit] >= 0 && (needed[limit] < 0 || retention[limit] < needed[limit]),
   );
   return isShorter || cleanup !== 'delete' || messageTtlMs >= 0;
-}
-
-function suspendedRetention(topic: Topic, { identity, rules }: QueueSpec): Retention {
-  return retentionToRestore(topic, identity.id, retentionOf(rules));
-}
-
-/**
- * The retention settings to restore when the queue releases the topic. A limit that an operator has changed since the
- * queue replaced it is left alone.
- */
-function retentionToRestore(topic: Topic, queueId: string, needed: TopicSettings['retention']): Retention {
-  const suspended = suspensionOf(topic);
-  if (suspended?.queue !== queueId) return {};
-  const untouched = LIMITS.filter((limit) =>
-    [needed[limit], suspended[limit]].includes(topic.settings.retention[limit]),
-  );
-  return Object.fromEntries(untouched.map((limit) => [limit, suspended.own[limit]]));
-}
-
-function suspensionOf(topic: Topic): Suspension | undefined {
-  return JSON.parse(topic.annotations?.[SUSPENSION_ANNOTATION] ?? 'null') ?? undefined;
 }

@@ -1,7 +1,8 @@
 /** Removes the messages that a queue has finished from its topic, as far as the topic's other readers allow. */
 import { CREATED_FOR_ANNOTATION, SHARED_TOPIC, shouldBeShared } from '@robustmq/broker-common/internal';
-import type { Shard, StorageAdapter, Topic, TopicOverrides } from '@robustmq/core';
+import type { Shard, StorageAdapter, Topic } from '@robustmq/core';
 import { Holds, isRetentionWritten, Readers, servicesOf } from '@robustmq/core/internal';
+import { resetsOf } from '../stored/replaced-settings.ts';
 import type { QueueSpec } from './spec.ts';
 import { isCreatedFor, moveHold } from './topic-claim.ts';
 
@@ -52,15 +53,4 @@ async function trim(storage: StorageAdapter, { identity }: QueueSpec, shard: Sha
     .get(Holds)
     ?.trim(topic, shard, owed ?? floor, identity.id) ?? shard.trim(owed ?? floor));
   return owed === undefined;
-}
-
-/** Undoes the settings that releases up to 0.1.3 stored with a queue's topic. */
-function resetsOf({ settings, origins }: Topic): TopicOverrides | undefined {
-  const { retention, messageTtlMs, cleanup } = settings;
-  if (origins['retention.ms'] !== 'topic' || retention.ms >= 0) return undefined;
-  return {
-    retention: { ms: null, ...(retention.bytes < 0 && { bytes: null }) },
-    ...(messageTtlMs === -1 && { messageTtlMs: null }),
-    ...(cleanup === 'delete' && { cleanup: null }),
-  };
 }

@@ -61,7 +61,7 @@ export function toRecord(message: Message, queue: string, timestamp: number): Re
   const { exchange, routingKey, properties, sections, bccKeys } = message;
   const headers: RecordHeader[] = [];
   if (exchange !== '') headers.push({ key: EXCHANGE, value: bytesOf(exchange) });
-  // earlier releases use the last of these headers, and so do not show BCC keys to consumers either
+  // the last of these headers is the routing key, and those before it are BCC keys
   if (bccKeys !== undefined)
     for (const value of bccKeys.map((each) => bytesOf(each)))
       if (value.length <= MAX_NAME_BYTES) headers.push({ key: ROUTING_KEY, value });

@@ -375,7 +375,7 @@ function identityOf(entry: QueueEntry, { effective, hasPolicyRoute }: AppliedPol
   };
 }
 
-/** Topic-backed queues rank first, then those of earlier releases, which never give up a name, then the newest. */
+/** Topic-backed queues rank first, then those without a time of declaration, then the newest. */
 function rankOf({ node, declaredAt = Number.MAX_VALUE }: QueueEntry): number {
   return node === undefined ? Infinity : declaredAt;
 }

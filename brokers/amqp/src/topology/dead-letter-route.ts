@@ -44,9 +44,7 @@ export function deadLetterUserOf(
   { vhost, hasPolicyRoute, deadLetterUser: user }: QueueIdentity,
 ): ClientContext | undefined {
   if (hasPolicyRoute || user === undefined) return undefined;
-  // earlier releases stored no grant
-  const author: AmqpAuthor = { grant: {}, ...user };
-  return new ClientContext(ctx, topology, vhost, author, user.name);
+  return new ClientContext(ctx, topology, vhost, user, user.name);
 }
 
 /** The client as the author of the dead-letter route in a queue's arguments. */
@@ -76,7 +74,7 @@ export function maySetUpDeadLetters(user: ClientContext, queue: QueueIdentity): 
   return deadLetterRights(queue).every((right) => user.may(...right));
 }
 
-/** Whether the queue has a dead-letter route from an anonymous client, or from a release that stored no author. */
+/** Whether the queue has a dead-letter route whose author is anonymous or unknown. */
 export function isOwnerless(queue: QueueIdentity): boolean {
   const { name, role } = queue.deadLetterUser ?? ANONYMOUS;
   return name === ANONYMOUS.name && role === undefined && !queue.hasPolicyRoute && deadLetterRights(queue).length > 0;

@@ -3,7 +3,7 @@ import { type QueueRules, supportsArgument } from '../queue/rules.ts';
 
 /**
  * Adds `type` to a declaration that names no queue type. A queue that cannot have this type stays classic. RabbitMQ
- * refuses it if the reason is an argument or a generated name, but earlier releases accepted such declarations.
+ * refuses it instead if the reason is an argument or a generated name.
  */
 export function withDefaultType(declared: QueueDeclaration, type: QueueRules['type'] = 'classic'): QueueDeclaration {
   const { name, durable, exclusive, autoDelete, arguments: table } = declared;

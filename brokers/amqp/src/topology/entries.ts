@@ -36,7 +36,7 @@ interface DeclaredEntry {
   readonly durable: boolean;
   readonly autoDelete: boolean;
   readonly arguments: SavedTable;
-  /** Arguments that an import under an earlier release took from a policy. No longer written. */
+  /** Arguments that were copied from a policy. Only read: see stored/imported-policies.ts. */
   readonly policy?: SavedTable;
 }
 
@@ -52,7 +52,7 @@ export interface QueueEntry extends DeclaredEntry, TopicChoice {
   readonly exclusive: boolean;
   /** The node that holds the queue in memory. */
   readonly node?: number;
-  /** When an in-memory queue was declared, in wall ms. Releases up to 0.1.1 do not set it. */
+  /** When an in-memory queue was declared, in wall ms. A queue without it never gives up its name. */
   readonly declaredAt?: number;
   /** The user who set up the queue's dead-letter route. */
   readonly deadLetterUser?: StoredPrincipal;

@@ -26,14 +26,12 @@ export interface Change {
  */
 export const HEAD_KEY = '0';
 export const MAX_DELETES_PER_COMMIT: number = META_LIMITS.operations - 8;
-/** Sorts before the head row, because 015ad3f6 takes its revision from the last listed row of the kind `head`. */
 const CLUSTER_NAME_KEY = '-cluster-name';
 const TIMEOUT_MS = 15_000;
 
 /**
- * Earlier releases skip rows of the kind `head`, and would fail on a kind or routing that they do not know. Newer
- * entries are therefore wrapped in such a row, so that a node can be rolled back. A TTL history has a field of its own,
- * which releases that read `entry` skip too.
+ * Limits, policies, consistent-hash exchanges, TTL histories and the cluster's name are stored inside a row of the kind
+ * `head`. Other entries are rows of their own.
  */
 type Row =
   | Entry
@@ -46,7 +44,10 @@ type Row =
 
 const codec = rowCodec<Row>('a', 1, (json) => {
   if (typeof json.kind !== 'string') throw new Error('a field is missing');
-  return json as unknown as Row; // written by `commit`
+  const row = json as unknown as Row; // written by `commit`
+  if (row.kind !== 'queue' || row.deadLetterUser === undefined) return row;
+  // earlier releases stored no grant
+  return { ...row, deadLetterUser: { grant: {}, ...row.deadLetterUser } };
 });
 const HEAD_ROW = { key: HEAD_KEY, value: codec.encode({ kind: 'head' }) };
 

@@ -380,7 +380,7 @@ export class Topology {
     return binding !== undefined;
   }
 
-  /** Finishes operations that a crash interrupted, or that an earlier release left incomplete. */
+  /** Finishes operations that were left incomplete, for example by a crash. */
   async repair(): Promise<void> {
     await this.catchUp();
     const pace = new Pace(this.#ctx.clock);

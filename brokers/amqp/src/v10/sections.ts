@@ -10,7 +10,7 @@ import { CODE, codeOf, decode, type TypedValue } from './values.ts';
 
 /** Limit for all sections before the body, which are decoded. A body is never decoded. */
 export const MAX_HEAD_BYTES = 65_536;
-/** The section limit for stored messages: as many as earlier releases accepted. */
+/** The section limit for stored messages, which may have more than a client can send. */
 export const MAX_STORED_SECTIONS = 65_536;
 /** rhea writes the footer before the body. Such a footer is given this position in the order of sections. */
 const EARLY_FOOTER = CODE.data - 0.5;

@@ -164,15 +164,15 @@ function leaveSuspended(storage, name) {
 }
 
 test.each([
-  ['queue', {}, -1],
-  ['stream', { 'x-queue-type': 'stream', 'x-max-age': '1h' }, 60_000],
-])("a topic gets its retention back if a %s takes over a deleted queue's claim", async (_, args, retentionMs) => {
+  ['queue', {}],
+  ['stream', { 'x-queue-type': 'stream', 'x-max-age': '1h' }],
+])("a topic gets its retention back if a %s takes over a deleted queue's claim", async (_, args) => {
   const { declare, storage, store } = await openTestNode({ defaults: { retention: { ms: 60_000, bytes: 1 << 30 } } });
   const before = await storage.createTopic('q');
   await leaveSuspended(storage, 'q');
   const { identity } = await declare('q', args, { id: 'second' });
   expect(holdOn(storage.topic('q')).id).toBe('second');
-  expect(storage.topic('q').settings.retention.ms).toBe(retentionMs);
+  expect(storage.topic('q').settings.retention.ms).toBe(60_000);
   await store.destroy(identity);
   expect(storage.topic('q')).toEqual(before);
 });

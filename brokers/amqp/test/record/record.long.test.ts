@@ -82,7 +82,7 @@ test('a stored table with more values than clients may send is delivered; a far 
   expect(stored(200_000)).toEqual({ exchange: '', routingKey: 'q', properties: {}, body: Buffer.of(1) });
 });
 
-test('BCC keys are stored before the routing key, under the header of which earlier releases use the last', () => {
+test('BCC keys are stored before the routing key, under the same header', () => {
   const message = { exchange: '', routingKey: 'q', bccKeys: ['a', ''], properties: {}, body: Buffer.from('m') };
   const record = toRecord(message, 'q', 0);
   expect(record.headers.map(({ key, value }) => `${key}=${value}`)).toEqual(

@@ -33,7 +33,7 @@ async function open(offsets) {
   return { topology, identity, rows };
 }
 
-test('a history is stored in a row that earlier releases skip, until its queue is deleted', async () => {
+test('a history is stored inside a row of the kind head, until its queue is deleted', async () => {
   const { topology, identity, rows } = await open(async () => ({ committed: 5 }));
   await topology.putPolicy(policy('p', 0, { 'max-length': 9 }));
   expect(await rows()).toEqual([]);

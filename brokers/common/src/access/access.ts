@@ -25,9 +25,9 @@ import { auditEventOf } from './audit-event.ts';
 import { Logins } from './logins.ts';
 import { hasMqttRights } from './mqtt-rights.ts';
 import { PasswordChecks } from './password-checks.ts';
-import { PasswordRevocations } from './password-revocations.ts';
 import type { UserRow } from './rows.ts';
 import type { Rule, Verdict } from './rules.ts';
+import { PasswordRevocations } from './stored/password-revocations.ts';
 import type { ImportedUser, ImportOptions, UserImportResult } from './user-import.ts';
 import { ANONYMOUS_NAME } from './user-name.ts';
 

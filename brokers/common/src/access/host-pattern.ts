@@ -14,7 +14,7 @@ export function isHostPattern(pattern: string): boolean {
   return pattern === '*' || isIP(pattern) !== 0 || networkOf(pattern) !== undefined;
 }
 
-/** Rules that an earlier release stored may have any text as their host; it is compared literally. */
+/** A host that is neither an address nor a network is compared literally. */
 export function hostMatcher(pattern: string): HostMatcher {
   if (pattern === '*') return () => true;
   const network = networkOf(pattern);

@@ -5,9 +5,9 @@ import { type AccessStore, type KnownPrincipal, rulesOutdated } from './access-s
 import { canonicalHost } from './canonical-host.ts';
 import { FailedLogins } from './failed-logins.ts';
 import { PasswordChecks } from './password-checks.ts';
-import { PasswordRevocations } from './password-revocations.ts';
 import { RoleRechecks } from './role-rechecks.ts';
 import type { UserRow } from './rows.ts';
+import { PasswordRevocations } from './stored/password-revocations.ts';
 import { isPasswordUnchanged } from './user-keys.ts';
 import { ANONYMOUS_NAME } from './user-name.ts';
 

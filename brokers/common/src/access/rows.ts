@@ -28,11 +28,9 @@ export interface UserRow {
   /** By mechanism. A user without keys or a hash has no password, and logs in with a certificate or a token. */
   readonly keys: { readonly [M in ScramMechanism]?: ScramKeys };
   /**
-   * Imported from another broker, and kept until the password changes. Any keys are of the same password. Earlier
-   * releases ignore this field, and so refuse the password.
+   * Imported from another broker, and kept until the password changes. Any keys are of the same password.
    */
   readonly passwordHash?: PasswordHash;
-  /** Earlier releases ignore this field, and drop it when they change the user. */
   readonly attributes?: UserAttributes;
   /** @internal The password was an unexpanded reference, and was removed. Any change of the user clears this. */
   readonly isPasswordRevoked?: true;
@@ -96,7 +94,7 @@ export function deletedUserKey(name: string): string {
 export interface DeletedUserRow {
   /** How many users of this name were deleted. */
   readonly generations?: number;
-  /** The last generation that was revoked, which includes those before it. Earlier releases ignore this. */
+  /** The last generation that was revoked, which includes those before it. */
   readonly revoked?: number;
   /** Their deny rules for topics and MQTT names. They still limit what outlives a user, such as an AMQP policy. */
   readonly denials?: readonly Denial[];
@@ -137,7 +135,7 @@ const storedRule: RowCodec<Rule> = rowCodec('A', 1, (json) => {
   return { effect, user, host, operation, resource, name };
 });
 
-/** An earlier release would ignore a new field and allow too much. With this before its host, a rule matches nobody. */
+/** `mqttOnly` is stored as this prefix of the rule's host. */
 const MQTT_ONLY = 'mqtt-only ';
 
 export const ruleCodec: RowCodec<Rule> = {

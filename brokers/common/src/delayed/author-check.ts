@@ -1,5 +1,4 @@
 import { type Resource, sleep } from '@robustmq/core';
-import type { AmqpAuthor } from '../access/amqp/resource.ts';
 import type { Address } from './delayed-records.ts';
 import type { ShardPort } from './shard-port.ts';
 
@@ -24,8 +23,7 @@ export class AuthorCheck {
   isAllowed(address: Address): boolean {
     const { authorizer } = this.#port;
     return (
-      address.author === undefined ||
-      authorizer?.authorize(withGrant(address.author), 'write', resourceOf(address)) !== false
+      address.author === undefined || authorizer?.authorize(address.author, 'write', resourceOf(address)) !== false
     );
   }
 
@@ -59,13 +57,8 @@ export class AuthorCheck {
     const { author, topic, topicId } = address;
     if ((topicId === undefined ? storage.topic(topic) : storage.topicById(topicId)) === undefined) return false;
     if (author === undefined || authorizer === undefined) return false;
-    return !(authorizer.wouldAllow?.(withGrant(author), 'write', resourceOf(address)) ?? this.isAllowed(address));
+    return !(authorizer.wouldAllow?.(author, 'write', resourceOf(address)) ?? this.isAllowed(address));
   }
-}
-
-/** Earlier releases stored no grant, and the exchange only for a sender with a RabbitMQ permission. */
-function withGrant(author: AmqpAuthor): AmqpAuthor {
-  return author.amqp === undefined ? author : { grant: { byPermission: true }, ...author };
 }
 
 function resourceOf({ topic, mqttName, isMapped, author }: Address): Resource {

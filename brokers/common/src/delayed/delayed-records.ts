@@ -29,10 +29,7 @@ export interface Address {
   readonly cron?: string;
   readonly timeZone?: string;
   readonly by?: string;
-  /**
-   * The principal that scheduled the message. Absent in messages from earlier releases, which are delivered without a
-   * permission check.
-   */
+  /** The principal that scheduled the message. Without one, it is delivered without a permission check. */
   readonly author?: AmqpAuthor;
   readonly mqttName?: string;
   readonly isMapped?: true;
@@ -76,10 +73,20 @@ export function decodeMessage(value: Uint8Array): StoredMessage {
     const address: Address = JSON.parse(bytes.toString('utf8', HEAD_BYTES, end));
     const [record] = decodeRecords(bytes.subarray(end), { maxDecompressedBytes: bytes.length });
     if (record === undefined || typeof address.topic !== 'string') throw new Error('a part is missing');
-    return { dueAt, address, record: { key: record.key, value: record.value, headers: record.headers } };
+    return {
+      dueAt,
+      address: withGrant(address),
+      record: { key: record.key, value: record.value, headers: record.headers },
+    };
   } catch (cause) {
     throw new StorageError('CORRUPT', 'a delayed message cannot be decoded', { cause });
   }
+}
+
+/** Earlier releases stored no grant, and the exchange only for a sender with a RabbitMQ permission. */
+function withGrant(address: Address): Address {
+  const { author } = address;
+  return author?.amqp === undefined ? address : { ...address, author: { grant: { byPermission: true }, ...author } };
 }
 
 export function isMessageKey(key: Uint8Array | null): key is Uint8Array {

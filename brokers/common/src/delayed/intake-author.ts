@@ -27,7 +27,7 @@ export function withAuthor(
   );
 }
 
-/** The author of one batch's records. Undefined for batches of earlier releases. */
+/** The author of one batch's records. Undefined if the batch names none. */
 export function authorOf([first]: readonly StoredRecord[]): StoredPrincipal | undefined {
   const last = first?.headers.at(-1);
   if (last?.key !== AUTHOR_HEADER || last.value === null) return undefined;
@@ -35,7 +35,7 @@ export function authorOf([first]: readonly StoredRecord[]): StoredPrincipal | un
     const author = JSON.parse(bufferOf(last.value).toString());
     return typeof author?.name === 'string' ? author : undefined;
   } catch {
-    // an earlier release stored whatever a producer sent under this name
+    // in a batch without an author, this is a producer's own header
     return undefined;
   }
 }

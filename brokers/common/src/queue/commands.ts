@@ -70,7 +70,7 @@ interface Commands {
   ];
   /**
    * The figures of one queue, or of the shard's queues if `queue` is empty. Undefined stands for other state. This
-   * command and the next are never sent to another node, which may run an earlier release.
+   * command and the next are never sent to another node.
    */
   figures: [{ readonly ofDispatchers?: boolean }, Iterable<QueueFigures | undefined>];
   /** Finishes the ready messages below `end`. Returns the number of entries removed, and the previous `next`. */

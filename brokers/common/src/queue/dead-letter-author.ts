@@ -1,6 +1,6 @@
 /**
- * The annotation that stores the user who set a topic's `deadLetterTopic`. It is absent if the setting came from the
- * configuration, an anonymous client or an earlier release.
+ * The annotation that stores the user who set a topic's `deadLetterTopic`. It is absent if that user is unknown, as for
+ * a setting from the configuration or from an anonymous client.
  */
 import { type Authorizer, type Operation, type Principal, RobustError, type Topic } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';

@@ -31,7 +31,7 @@ export interface Entry {
   /** This is the message's last delivery. */
   readonly isLast?: boolean | undefined;
   readonly reason?: DeadReason | undefined;
-  /** Why a dispatcher holds an available entry instead of delivering it. Earlier releases deliver it again. */
+  /** Why a dispatcher holds an available entry instead of delivering it. */
   readonly heldFor?: string | undefined;
   /** Set for a retried dead letter, whose content is read from there (see retried.ts). */
   readonly letter?: LetterPlace | undefined;

@@ -335,11 +335,6 @@ export class Queues {
     return found;
   }
 
-  /** @deprecated Use {@link cleanUp}. */
-  tidy(): Promise<number> {
-    return this.cleanUp();
-  }
-
   /** For a broker that dispatches a queue's messages itself. */
   dispatched(name: string): DispatchedQueue {
     return new DispatchedQueue(this.#ask, name);
@@ -450,7 +445,6 @@ export async function largeQueuesOf(queues: Queues | undefined): Promise<string[
   return listed.flatMap(({ name, isLarge }) => (isLarge ? name : []));
 }
 
-/** Also returns the other queues of a node that runs an earlier release. */
 export function queuesReading(queues: Queues, topicId: string): Promise<QueueSummary[]> {
   return queues.listMatching('all', { reading: topicId });
 }

@@ -69,7 +69,7 @@ export interface Advance {
   readonly backlog?: BacklogCount | undefined;
 }
 
-/** The messages from a dispatcher's `next` up to the offset `to`. Release 0.1.1 ignores and drops it. */
+/** The messages from a dispatcher's `next` up to the offset `to`. */
 export interface BacklogCount {
   readonly to: number;
   readonly count: number;

@@ -24,7 +24,7 @@ export function plainVersionsOf(
   });
   let doubt: string | undefined;
   if (tried.length < distinct.length) doubt = `only ${tried.length} versions of ${name} can be compared`;
-  // older releases do not count their deletions, but most leave a gap in the numbers
+  // a gap in the numbers also shows a deletion that was not counted
   if (erased > 0 || versions.length < (versions.at(-1)?.version ?? 0))
     doubt = `a version of ${name} was permanently deleted`;
   return { versions: tried, doubt };

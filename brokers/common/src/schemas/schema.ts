@@ -28,7 +28,7 @@ export interface SubjectSettings {
   /** A schema that differs from a version only in formatting counts as that version. */
   readonly normalize?: boolean;
   readonly mode?: SchemaMode;
-  /** @internal Turns `READONLY` into `IMPORT`. An older release ignores it, and so gives out no ids either. */
+  /** @internal Turns `READONLY` into `IMPORT`. */
   readonly isImporting?: boolean;
 }
 

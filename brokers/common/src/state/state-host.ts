@@ -39,9 +39,8 @@ interface RemoteRequest {
 type RemoteResponse = { readonly answer: unknown } | RemoteFailure;
 
 interface RemoteFailure {
-  /** Absent in the responses of release 015ad3f6. */
-  readonly error?: RobustError;
-  /** The error as a string, which is all that release 015ad3f6 reads. */
+  readonly error: RobustError;
+  /** The error as text, which the caller quotes. */
   readonly refusal: string;
 }
 
@@ -153,13 +152,12 @@ export class StateHost<Command> {
     const coordinator = await this.#open();
     const owner = (): number => (typeof id === 'string' ? coordinator.owner(id) : coordinator.ownerOf(id.shard));
     if (nodes === undefined || owner() === node.id) return this.#requestPlain(id, command, timeoutMs);
-    const response: RemoteResponse = (await this.#service.callOwner(clock, owner, { id, command })) ?? {
-      refusal: 'the shard has moved to another node',
-    };
-    if ('answer' in response) return response.answer as A;
-    throw new RobustError('NOT_COORDINATOR', `the coordinator does not answer: ${response.refusal}`, {
+    const response = await this.#service.callOwner(clock, owner, { id, command });
+    if (response && 'answer' in response) return response.answer as A;
+    const why = response?.refusal ?? 'the shard has moved to another node';
+    throw new RobustError('NOT_COORDINATOR', `the coordinator does not answer: ${why}`, {
       retryable: true,
-      cause: response.error,
+      cause: response?.error,
     });
   }
 

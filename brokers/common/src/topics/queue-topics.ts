@@ -6,7 +6,7 @@ import { RETAINED_ANNOTATION } from './name-claims.ts';
 
 /** Set on a topic that a queue has created. The value is the queue's id while the topic is that queue's own. */
 export const CREATED_FOR_ANNOTATION = 'amqp.queue';
-/** That value for a topic that the configuration or an operator shares. No release deletes its records for a queue. */
+/** That value for a topic that the configuration or an operator shares. A queue never deletes its records. */
 export const SHARED_TOPIC = 'shared';
 /** That value for a topic that has outlived its queue. */
 export const DELETED_QUEUE = 'deleted';
@@ -19,8 +19,6 @@ export const LEFTOVER_ANNOTATION = 'amqp.leftover';
 export const FOLLOWS_ANNOTATION = 'amqp.follows-retention';
 /** The queue expires or deletes itself. */
 export const TEMPORARY_ANNOTATION = 'amqp.temporary';
-/** Set by releases up to 0.1.2 while a queue's retention replaces the topic's. It has the settings to restore. */
-export const SUSPENSION_ANNOTATION = 'amqp.suspended-retention';
 
 /** When a topic ends, once its queue is deleted. */
 export function endOfTopic(storage: StorageAdapter, topic: Topic): 'when-read' | 'when-empty' | 'never' {

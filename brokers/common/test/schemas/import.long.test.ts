@@ -44,7 +44,6 @@ test('imports keep their ids and versions in any order, overwrite nothing, and n
     { version: 2, id: 9 },
     { version: 5, id: 70 },
   ]);
-  // an older release reads only `mode`
   expect([catalog.registryMode('s'), catalog.ownSettings().mode]).toEqual(['IMPORT', 'READONLY']);
 
   await registry.setMode(undefined, 'READONLY');

@@ -39,19 +39,9 @@ test("The owner's error becomes the cause of a retryable NOT_COORDINATOR", async
   });
 });
 
-test('A failure still carries the string that release 015ad3f6 reads', async () => {
+test('A failure carries the text that the caller quotes', async () => {
   const { links, start } = await cluster();
   start(1, ISOLATED);
   const response = await valueService(links.of(2), SERVICE).call(1, { id: 'id', command: {} });
   expect(response.refusal).toBe('RobustError: this node is isolated from its cluster');
-});
-
-test('A failure from release 015ad3f6, which has only the string, is retryable', async () => {
-  const { links, start } = await cluster();
-  valueService(links.of(1), SERVICE).serve(() => ({ refusal: 'still loading' }));
-  await expect(start(2).requestOwner('id', {})).rejects.toMatchObject({
-    code: 'NOT_COORDINATOR',
-    retryable: true,
-    message: expect.stringContaining('still loading'),
-  });
 });

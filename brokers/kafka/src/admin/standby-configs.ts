@@ -92,7 +92,7 @@ function annotationsOf(topic: Topic): Readonly<Record<string, string | null>> {
   };
 }
 
-/** Shown as a default, so mirrors of older releases ignore it. */
+/** Shown as a default, because a mirror takes any other config for one of Kafka's. */
 export function config(name: string, value: string): ShownConfig {
   return {
     name,

@@ -6,7 +6,7 @@ import type { PartitionFetch } from './partition-fetch.ts';
 import { skipMarker } from './skip-marker.ts';
 
 export const MIRROR_CLIENT_ID = 'robustmq-mirror';
-/** Added to a gap's base. Older mirrors ignore an entry beyond the fetched offsets. */
+/** Added to a gap's base, which puts its entry beyond all fetched offsets. */
 const GAP_ENTRY = 2 ** 52;
 const MAX_GAPS = 64;
 
@@ -25,7 +25,7 @@ export function hideExpired(one: PartitionFetch): void {
 /**
  * Tells a mirror of the aborts that no marker shows. Its list of aborted transactions, which Kafka leaves out of an
  * uncommitted fetch, has the offsets before which they end. The commit markers of hidden transactions become holes.
- * Entries with negative numbers, which older mirrors ignore, tell when the records arrived and where the log has gaps.
+ * Entries with negative numbers tell when the records arrived and where the log has gaps.
  */
 export function adaptForMirror(one: PartitionFetch): void {
   if (one.shard === undefined || one.filtered !== undefined) return;

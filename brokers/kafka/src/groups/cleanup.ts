@@ -1,6 +1,6 @@
 /** The periodic cleanup that deletes offsets of deleted topics, expired offsets, and groups without offsets. */
 import type { CleanupCommand } from './commands.ts';
-import { headRow, NOT_EMPTY } from './consumer/rows.ts';
+import { headRow, lacksEmptySince } from './consumer/rows.ts';
 import { CONSUMER } from './consumer-protocol.ts';
 import type { Groups } from './groups.ts';
 import type { Group } from './members.ts';
@@ -50,8 +50,7 @@ function cleanUpGroup(groups: Groups, group: Group, topics: CleanupCommand['topi
   deleteMatchingOffsets(group, shouldDelete, step);
   deleteDepartedMembers(group, step);
   const { storedHead: head, storedMembers } = group;
-  // an older release removes the members of a consumer-protocol group without noting since when it is empty
-  if (group.consumer !== undefined && group.isEmpty && head?.emptySince === NOT_EMPTY)
+  if (group.consumer !== undefined && group.isEmpty && lacksEmptySince(head))
     step.records.push(headRow(group.consumer, step.now));
   const isOver = group.isEmpty && group.offsets.size === 0 && storedMembers.size === 0;
   const isInTransaction = groups.pending.positions(group.id).length > 0;

@@ -212,9 +212,9 @@ export interface DeleteOffsetsAnswer {
 
 export interface ListCommand {
   readonly type: 'list';
-  /** Only the groups with an offset that a mirror has seen in one of these topic ids. Older releases list all. */
+  /** Only the groups with an offset that a mirror has seen in one of these topic ids. */
   readonly copiedIn?: readonly string[];
-  /** Only the groups that read these topics, with their positions. Older releases list all, without positions. */
+  /** Only the groups that read these topics, with their positions. */
   readonly readersOf?: readonly ReadTopic[];
   readonly to: Reply<readonly ListedGroup[]>;
 }

@@ -7,14 +7,9 @@ import type { CommittedOffset } from './records.ts';
 /** How often an unchanged copied offset is renewed within the retention time. */
 const COPY_RENEWALS = 10;
 
-/** The source's offset at the latest copy. Release c070b21f stored only the copy itself. */
-export function sourceOffsetOf(stored: CommittedOffset | undefined): number | undefined {
-  return stored?.sourceOffset ?? (stored?.isCopy ? stored.offset : undefined);
-}
-
 export function hasCopies(offsets: Group['offsets'], topicIds: ReadonlySet<string>): boolean {
   return [...offsets].some(
-    ([id, partitions]) => topicIds.has(id) && [...partitions.values()].some((one) => sourceOffsetOf(one) !== undefined),
+    ([id, partitions]) => topicIds.has(id) && [...partitions.values()].some((one) => one.sourceOffset !== undefined),
   );
 }
 
@@ -33,7 +28,7 @@ export function afterCopy(
 
 /** What to store for a client's commit. It keeps the source's offset, to tell later whether the source has moved. */
 export function afterCommit(stored: CommittedOffset | undefined, committed: CommittedOffset): CommittedOffset {
-  const sourceOffset = sourceOffsetOf(stored);
+  const sourceOffset = stored?.sourceOffset;
   if (stored === undefined || sourceOffset === undefined) return committed;
   const { isLastCopy, conflict, offset } = stored;
   // an idle consumer repeats its commit, which does not make up for a source that is ahead
@@ -56,7 +51,7 @@ export function consumedBy(group: Group): (topic: string, partition: number) => 
 function merge(stored: CommittedOffset, copy: CommittedOffset, isConsumed: boolean): CommittedOffset {
   const { at, isLastCopy, sourceOffset = copy.offset } = copy;
   const { conflict: earlier, ...kept } = stored;
-  const known = sourceOffsetOf(stored);
+  const known = stored.sourceOffset;
   const change = known === undefined ? 'unordered' : known === sourceOffset ? earlier : 'moved';
   if (!isConsumed && (stored.isCopy || change === 'moved')) return copy;
   const conflict = stored.offset === sourceOffset ? undefined : change;

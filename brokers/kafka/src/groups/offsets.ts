@@ -71,7 +71,7 @@ export function keepWithoutOffsets({ id, storedHead, phase }: Group, { records, 
   records.push(headRecord(id, { generation: 0, protocolType: '', protocol: null, leader: null, emptySince: now }));
 }
 
-/** Answers UNKNOWN_MEMBER_ID for a partition that is consumed here, as release c070b21f does for the whole group. */
+/** Answers UNKNOWN_MEMBER_ID for a partition that is consumed here. */
 function commitCopies(groups: Groups, group: Group, command: CommitCommand, step: StepContext): void {
   const { offsets, deleted = [], isLastCopy } = command;
   const { offsetMetadataMaxBytes, offsetsRetentionMs: retentionMs } = step.settings;
@@ -85,7 +85,13 @@ function commitCopies(groups: Groups, group: Group, command: CommitCommand, step
   }
   const errors = offsets.map(({ topicId, partition, ...fields }): ErrorName => {
     if (fields.metadata.length > offsetMetadataMaxBytes) return 'OFFSET_METADATA_TOO_LARGE';
-    const copy: CommittedOffset = { ...fields, at: step.now, isCopy: true, ...(isLastCopy && { isLastCopy }) };
+    const copy: CommittedOffset = {
+      sourceOffset: fields.offset,
+      ...fields,
+      at: step.now,
+      isCopy: true,
+      ...(isLastCopy && { isLastCopy }),
+    };
     const isConsumed = isInUse({ topicId, partition }, fields.topic);
     const next = afterCopy(group.offsets.get(topicId)?.get(partition), copy, { isConsumed, retentionMs });
     if (next !== undefined) step.records.push(offsetRecord(group.id, topicId, partition, next));

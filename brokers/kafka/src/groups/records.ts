@@ -228,7 +228,9 @@ const memberCodec: RowCodec<StoredMember> = rowCodec('m', 1, (json) => {
 
 const offsetCodec: RowCodec<CommittedOffset> = rowCodec('o', 1, (json) => {
   expectNumbers(json, 'offset', 'leaderEpoch', 'at');
-  return json as unknown as CommittedOffset; // as above
+  const committed = json as unknown as CommittedOffset; // as above
+  // c070b21f stored only the copy itself
+  return committed.isCopy ? { sourceOffset: committed.offset, ...committed } : committed;
 });
 
 const pendingCodec: RowCodec<PendingOffset> = rowCodec('x', 1, (json) => {

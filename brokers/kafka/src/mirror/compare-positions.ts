@@ -1,5 +1,4 @@
 import { sleep, type Topic } from '@robustmq/core';
-import { sourceOffsetOf } from '../groups/copied-offsets.ts';
 import type { CommittedOffset } from '../groups/records.ts';
 import { reasonOf } from './errors.ts';
 import type { Finding } from './findings.ts';
@@ -114,7 +113,7 @@ class Comparison {
   #judge(there: SourcePosition, here: CommittedOffset | undefined, isConsumed: boolean): Verdict | undefined {
     if (here === undefined) return ['different', 'it could not be copied. See robust-server mirror status'];
     if (here.offset === there.offset) return isConsumed ? ['note', 'the partition is consumed here'] : undefined;
-    const isSeen = sourceOffsetOf(here) === there.offset;
+    const isSeen = here?.sourceOffset === there.offset;
     if (isConsumed || !here.isCopy) {
       if (isSeen && here.conflict === undefined) return ['note', 'the partition is consumed here'];
       const fix = isConsumed ? 'Stop its consumers on one side' : 'Reset it here to the right offset';

@@ -1,6 +1,6 @@
 import type { Topic } from '@robustmq/core';
 import { type SourceConfig, selects } from '@robustmq/core/internal';
-import { sourceOffsetOf } from '../groups/copied-offsets.ts';
+import { forgottenSourceOffset } from '../stored/forgotten-offsets.ts';
 import type { SourceClient } from './client/source-client.ts';
 import { isResponsible, type MirrorContext } from './context.ts';
 import { reasonOf } from './errors.ts';
@@ -104,10 +104,8 @@ export class LateCommits {
       const { topic, partition, offset } = position;
       const key = positionKey(topic.id, partition);
       const here = stored.get(key)?.committed;
-      // release c070b21f forgot the source's offset at the first commit here, so assume one that was passed here
-      const mayBeForgotten = topic.promoted?.datedSince === undefined && !this.#topicIds.has(topic.id);
-      const assumed = mayBeForgotten && offset <= (here?.offset ?? -1) ? offset : -1;
-      const expected = before?.accepted.get(key) ?? sourceOffsetOf(here) ?? assumed;
+      const assumed = this.#topicIds.has(topic.id) ? undefined : forgottenSourceOffset(topic, offset, here?.offset);
+      const expected = before?.accepted.get(key) ?? here?.sourceOffset ?? assumed ?? -1;
       accepted.set(key, expected);
       if (offset !== expected) late.set(topic.id, position);
     }

@@ -39,7 +39,7 @@ export function routesOfPromoted(view: SourceView, { name: topic, promoted }: To
 
 export type PromotedHead = MirrorHead & { readonly end: number };
 
-/** Release 0.1.1 does not store the aborted transactions, and a restore drops the head. The log then tells them. */
+/** Reads the aborted transactions from the log if the head lacks them, as it does after a restore. */
 export async function completeHead(
   { storage, clock, signal }: MirrorContext,
   topic: Topic,

@@ -98,9 +98,7 @@ export class TransactionHost {
     const lists = Array.from({ length }, (_, shard) =>
       this.state.requestOwner<ListCommand, readonly TransactionEntry[]>({ shard }, { type: 'list', producerId }),
     );
-    const found = (await Promise.all(lists))
-      .flat()
-      .find(([, each]) => each.producerId === producerId && each.partitions[topic.id]?.includes(index));
+    const found = (await Promise.all(lists)).flat().find(([, each]) => each.partitions[topic.id]?.includes(index));
     if (found === undefined) return 'unknown';
     const [id, { state, timeoutMs, producerEpoch }] = found;
     if (state !== 'Ongoing') return state === 'PrepareAbort' ? 'aborting' : 'committing';

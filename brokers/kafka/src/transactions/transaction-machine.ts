@@ -58,7 +58,7 @@ export type TransactionCommand =
 
 export interface ListCommand {
   readonly type: 'list';
-  /** Earlier releases ignore this filter. */
+  /** Lists only this producer's transaction. */
   readonly producerId?: number;
   readonly to: Reply<readonly TransactionEntry[]>;
 }

@@ -3,6 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { OPERATIONS_OMITTED } from '../../src/admin/topic-metadata.ts';
 import { encodeAssignment, encodeSubscription } from '../../src/groups/consumer-protocol.ts';
 import { afterCommit, afterCopy } from '../../src/groups/copied-offsets.ts';
+import { offsetRecord, readRecord } from '../../src/groups/records.ts';
 import { activeConsumers } from '../../src/mirror/active-consumers.ts';
 import { SourceConnection } from '../../src/mirror/client/connection.ts';
 import { SourceClient } from '../../src/mirror/client/source-client.ts';
@@ -153,7 +154,8 @@ test('commits on both sides before the first copy differ until one side commits 
 
 test("a copy that release c070b21f stored counts as the source's offset", () => {
   const old = { offset: 5, leaderEpoch: -1, metadata: '', at: 0 };
-  const stored = afterCommit({ ...old, isCopy: true }, { ...old, offset: 2 });
+  const { committed } = readRecord(offsetRecord('g', 'id', 0, { ...old, isCopy: true }));
+  const stored = afterCommit(committed, { ...old, offset: 2 });
   const copy = { ...old, isCopy: true, sourceOffset: 5, at: 1 };
   expect(afterCopy(stored, copy, { isConsumed: false, retentionMs: 1000 })).toBeUndefined();
 });

@@ -133,7 +133,7 @@ export class EventRelay {
       try {
         isWanted = await this.#events.call(node, events, { timeoutMs: SEND_TIMEOUT_MS });
       } catch (err) {
-        // a node of an earlier release, or one without MQTT, has no such service and never announces
+        // a node without MQTT has no such service and never announces
         isWanted = target.interest === 'yes';
         if (isWanted) this.#options.dropped.value += events.length;
         this.#options.logger.debug({ err, node }, 'cannot send client events to another node');

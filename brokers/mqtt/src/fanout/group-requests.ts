@@ -12,7 +12,7 @@ export interface TakeRequest {
   readonly subscription: Subscription;
   /** The membership id, unique in the cluster. */
   readonly seat: string;
-  /** The member's client id. A node of an earlier release does not send it. */
+  /** The member's client id. */
   readonly clientId?: string | undefined;
   /** Sent if the filter may match the name of a topic. */
   readonly principal?: Principal | undefined;
@@ -32,13 +32,13 @@ export interface TakeRequest {
 
 export interface TakeResponse {
   readonly messages: readonly (Omit<SharedDelivery, 'tail' | 'offset'> & { readonly place: PackedShardOffset })[];
-  /** Sent with messages, except by a node of an earlier release. It proves to the next host that they arrived. */
+  /** Sent with messages. It proves to the next host that they arrived. */
   readonly receipt?: string | undefined;
   /** Where the group would resume if all members left now. Not in every response. */
   readonly positions?: readonly PackedShardOffset[];
   /** Sent with `positions`: the wall time in ms since which the group has missed no messages. */
   readonly since?: number;
-  /** Sent with `positions`, except by a node of an earlier release. */
+  /** Sent with `positions`. */
   readonly startEpochs?: StartEpochs | undefined;
 }
 
@@ -50,7 +50,7 @@ export interface LeaveRequest extends Pick<TakeRequest, 'name' | 'seat' | 'held'
   readonly awayMs: number;
 }
 
-/** The session of an offline member has ended. A node of an earlier release ignores this. */
+/** The session of an offline member has ended. */
 export interface ForgetRequest {
   readonly name: string;
   readonly filter: string;
@@ -61,7 +61,7 @@ export interface GroupRequest {
   readonly take?: TakeRequest;
   readonly leave?: LeaveRequest;
   readonly forget?: ForgetRequest;
-  /** The id of a group that now runs on the caller's node. A node of an earlier release ignores this. */
+  /** The id of a group that now runs on the caller's node. */
   readonly handOver?: string;
 }
 

@@ -146,7 +146,7 @@ export class NameIndex {
     void this.#loop.stop();
   }
 
-  /** @throws if the owner is down, or runs a release without the index */
+  /** @throws if the owner is down */
   async #askOwner(shard: Shard, query: Query): Promise<Candidates> {
     const { broker } = this.#options;
     const source = shardKey(shard);

@@ -18,7 +18,7 @@ export function packCommand({ to: _, ...command }: ClientCommand): unknown {
   if (command.type !== 'receive') return command;
   const { message, copies, ...rest } = command;
   if (copies === undefined) return { ...rest, message: packMessage(message) };
-  // an earlier release would drop the copies, so it must find no topic for `message`
+  // acb6e1c88 sends this placeholder too, but reads only `messages`
   return { ...rest, message: { topicId: '' }, messages: [message, ...copies].map(packMessage) };
 }
 

@@ -19,9 +19,9 @@ export interface ConnectCommand extends Command {
   readonly cleanStart: boolean;
   readonly expiry: number;
   readonly will: StoredWill | undefined;
-  /** The connecting user; `null` for an anonymous client. A node running an earlier release omits it. */
-  readonly user?: string | null;
-  /** Its rights must cover another user's session. Operators, bridges and earlier releases omit it. */
+  /** The connecting user; `null` for an anonymous client. */
+  readonly user: string | null;
+  /** Its rights must cover another user's session. Operators and bridges omit it. */
   readonly principal?: Principal | undefined;
   /** See {@link StoredSession.isReadmitted}. */
   readonly isReadmitted?: boolean;

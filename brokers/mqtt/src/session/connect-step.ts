@@ -20,10 +20,9 @@ export function connect(
   callbacks: SessionCallbacks,
 ): void {
   const isCluster = callbacks.restored !== undefined;
-  const { client, connection, expiry, will, principal, to, isForced = false, waitsUntil = 0 } = command;
+  const { client, connection, expiry, will, user, principal, to, isForced = false, waitsUntil = 0 } = command;
   const isIn = command.isIn === true && now >= waitsUntil;
   const known = sessions.get(client);
-  const { user = known?.user } = command;
   // the same connection sends the command again because the response was lost
   const isRepeated = known?.by === connection;
   const isOtherUser = known?.user !== undefined && known.user !== user;

@@ -1,8 +1,7 @@
 /**
  * A will that is due moves from its session to a row of its own. One transaction then publishes it and deletes that
- * row, so it is published exactly once, even if the node crashes or the session changes meanwhile. An earlier release
- * reads the row as an ended session whose will is due, and routes its commands by the row's key. The key must therefore
- * hash to the client's shard.
+ * row, so it is published exactly once, even if the node crashes or the session changes meanwhile. The row has the
+ * form of an ended session whose will is due, and its key hashes to the client's shard.
  */
 import type { Reply } from '@robustmq/broker-common';
 import type { RobustError } from '@robustmq/core';

@@ -49,8 +49,7 @@ export interface GatewayOptions extends Omit<OtherGatewaysOptions, 'own'> {
 interface ReleaseRequest {
   readonly connection: string;
   readonly hasWill: boolean;
-  /** A node running an earlier release omits it. */
-  readonly cause?: TakeoverCause;
+  readonly cause: TakeoverCause;
 }
 
 interface LocalConnection extends SessionChannel {
@@ -148,7 +147,7 @@ export class Gateway {
   }
 
   /**
-   * Ends a session as a clean start would, which nodes of earlier releases understand too.
+   * Ends a session as a clean start would.
    * @throws FENCED if the client connects at the same time
    */
   async delete(request: ConnectRequest): Promise<void> {

@@ -15,7 +15,7 @@ export interface Holder {
 export const CLEAN_SESSION_FILTERS: readonly string[] = ['#'];
 
 export function storedHolder(clientId: string, session: StoredSession, more: Iterable<StoredFilter> = []): Holder {
-  // a role applies only to a login that is not a stored user, and earlier releases did not record it
+  // a role applies only to a login that is not a stored user, and a session without one counts as a writer's
   const { user, login = { role: 'write' }, isBrief, filters, will } = session;
   return {
     principal: user === undefined ? undefined : { name: user, tenant: ANONYMOUS.tenant, clientId, ...login },

@@ -30,10 +30,7 @@ export interface StoredWill {
   /** Base64, as is `correlationData` in the properties. */
   readonly payload: string;
   readonly properties: Readonly<Record<string, unknown>>;
-  /**
-   * The user whose permissions apply when it is published. Earlier releases stored none, so their wills are published
-   * unchecked.
-   */
+  /** The user whose permissions apply when it is published. Without one, it is published unchecked. */
   readonly author?: Principal;
   /**
    * Set when the will becomes due, if its session has a No Local subscription. The will's record must then carry the
@@ -62,7 +59,7 @@ export interface StoredFilter {
 export interface StoredSource {
   readonly place?: StoredShardOffset;
   readonly retained?: string;
-  /** Identifies which retained message of that name it was. Earlier releases stored only the name. */
+  /** Identifies which retained message of that name it was. Without it, the current one is meant. */
   readonly copy?: RetainedMessage['copy'];
 }
 
@@ -94,12 +91,9 @@ export interface StoredSession extends Positions {
   readonly isNew?: true;
   /** The session ends with its connection. It is stored only for its will, and so that all nodes know of it. */
   readonly isBrief?: true;
-  /**
-   * The user who owns it. A session of an anonymous client, or from an earlier release, has none and can be resumed by
-   * any user.
-   */
+  /** The user who owns it. A session without one, such as that of an anonymous client, can be resumed by any user. */
   readonly user?: string;
-  /** What the user's rights depend on, besides its name and client id. */
+  /** What the user's rights depend on, besides its name and client id. A bridge's session has none. */
   readonly login?: Pick<Principal, 'role' | 'host'>;
   /**
    * The session's user logged in with a token or through the authentication hook after a user of the same name was

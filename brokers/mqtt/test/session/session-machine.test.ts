@@ -73,6 +73,7 @@ const connect = (more = {}) => ({
   connection: 'one',
   cleanStart: false,
   expiry: 60,
+  user: null,
   ...more,
 });
 const leave = (more = {}) => ({
@@ -305,7 +306,7 @@ test('a due will that was not published is submitted again after a restart, and 
   expect([publish()?.messages.length, publish()]).toEqual([1, undefined]);
 });
 
-test("the key of a due will hashes to its client's shard, because the earlier release 015ad3f6 routes the will command by that key", () => {
+test("the key of a due will hashes to its client's shard", () => {
   const shard = new SessionShard();
   const clients = Array.from({ length: 50 }, (_, at) => `device-${at}`);
   for (const client of clients) {

@@ -79,7 +79,7 @@ export class KeyIndex {
     void this.#service.callAll(otherNodeIds(storage, node.id), { topicId: topic.id });
   }
 
-  /** Null if the owner fails, is late or runs a release without the index. */
+  /** Null if the owner fails or is late. */
   async find(shard: Shard, from: number, end: number, keyOrId: string): Promise<Candidates | null> {
     const { clock, nodes, node } = this.#ctx;
     const query = { shard: shard.index, from, end, shapes: SHAPES, hashes: hashesFor(keyOrId) };

@@ -10,6 +10,6 @@ import type { Command } from './frame.ts';
 export function errorWouldSkipMessages({ code, language }: Command, error: unknown): boolean {
   if (code === Request.CONSUMER_SEND_MSG_BACK) return language === 'GO';
   if (code !== Request.QUERY_CONSUMER_OFFSET || error instanceof RemotingRefusal) return false;
-  // a malformed query is a RemotingRefusal, so BAD_REQUEST comes from a starting node of an earlier release
+  // a malformed query is a RemotingRefusal, so BAD_REQUEST comes from a node that does not run this broker
   return !(error instanceof RocketError) || error.retryable || ['INTERNAL', 'BAD_REQUEST'].includes(error.refusal);
 }

@@ -7,7 +7,7 @@ import { errorWouldSkipMessages } from '../../src/remoting/unanswered-errors.ts'
 const QUERY = { code: Request.QUERY_CONSUMER_OFFSET, language: 'JAVA' };
 
 test.each([
-  ['is starting an earlier release', 'NOT_SUPPORTED'],
+  ['does not run this broker', 'NOT_SUPPORTED'],
   ['is down', 'NODE_DOWN'],
   ['is busy', 'BACKPRESSURE'],
 ])("an offset query gets no error response while the group's node %s", (_, code) => {

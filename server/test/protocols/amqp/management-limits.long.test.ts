@@ -118,7 +118,6 @@ test('limits and the cluster name are imported, exported, and restored from a sn
     const restored = await start(2, ...AMQP);
     const exported = await get(restored, 'definitions');
     expect(exported).toMatchObject({ ...settings, user_limits: [{ user: 'app', value: limits }] });
-    expect((await command(['rollback', 'check', 'a633bc55'], { node: restored })).out).toContain('of user app');
     await expectRefusal(restored, APP);
     expect((await http(restored, 'PUT queues/%2F/newer', {})).status).toBe(400);
     await http(restored, 'DELETE user-limits/app/max-connections');

@@ -1,11 +1,8 @@
 import { createHash } from 'node:crypto';
 import { Access } from '@robustmq/broker-common';
-import { silentLogger, systemRandom } from '@robustmq/core';
-import { initCluster } from '@robustmq/core/internal';
-import { MemoryMeta } from '@robustmq/core/testing';
+import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { nodeCodec } from '../../../../core/src/membership/rows.ts';
 import { configIn, inFolder, urlOf, withNode } from '../../support/node-fixture.ts';
 import { channelOn, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 
@@ -200,39 +197,29 @@ test('rules without patterns are named if they would override a permission, and 
     expect(await rulesOf(node)).toEqual([]);
   }));
 
-/** Runs a node in a cluster that has a node of an older release, until `upgrade` is called. */
-function withOlderNode(features, run) {
-  const meta = new MemoryMeta();
-  const setOlder = (state) =>
-    meta.commit({
-      id: state,
-      guards: [],
-      puts: [{ key: 'node/9', value: nodeCodec.encode({ session: 's', state, features }) }],
-    });
-  return inFolder(async (folder) => {
-    await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
-    const node = await startNode(await configIn(folder, sets), { logger: silentLogger, wrapMeta: () => meta });
-    try {
-      await setOlder('down');
-      await http(node, 'PUT users/app', { tags: '', password: PASSWORD });
-      await run(node, () => setOlder('removed'));
-    } finally {
-      await node.stop();
-    }
+const ruleOf = (user, effect, operations, name) => ({ effect, user, operations, resource: 'topic', name });
+const RIGHTS = ['create', 'delete', 'write', 'read'];
+
+/** Runs a node whose user `app` has a permission in `shop` as a633bc55 stored it: as rules, and in its account. */
+function withTranslated(patterns, rules, run) {
+  return withNode({ sets }, async (node) => {
+    const opened = vi.spyOn(Access.prototype, 'setUser');
+    onTestFinished(() => opened.mockRestore());
+    await http(node, 'PUT users/app', { tags: '', password: PASSWORD });
+    const amqp = { tags: [], permissions: [{ vhost: 'shop', ...patterns }] };
+    await opened.mock.contexts[0].setUser('app', { exists: true, attributes: () => ({ amqp }) });
+    for (const rule of rules) await http(node, 'POST v1/rules', rule);
+    await run(node);
   });
 }
 
-test('with a node of a633bc55 a permission becomes rules, which keep their meaning until it is set again', () =>
-  withOlderNode(['rule-exclusions', 'tables'], async (node, upgrade) => {
+test('a permission that was stored as rules keeps their meaning until it is set again', () =>
+  withTranslated(all('^amq'), [ruleOf('app', 'allow', RIGHTS, 'amqp-shop.amq*')], async (node) => {
     const file = { permissions: [{ user: 'app', vhost: 'shop', ...all('^amq') }] };
     const publish = () =>
       statusOf(node, 'POST exchanges/shop/amq.default/publish', { routing_key: 'q', payload: '' }, 'app');
-    const keys = [{ user: 'other', vhost: '/', exchange: 'amq.topic', write: '^eu', read: '.*' }];
-    const { skipped } = (await http(node, 'POST definitions', { ...file, topic_permissions: keys })).json;
-    expect(skipped.map(({ reason }) => reason).join()).toMatch(/deny rules.*imported as access rules/);
-    expect((await http(node, 'PUT permissions/shop/app', all('q$'))).json.reason).toContain('upgrade all nodes');
+    await http(node, 'POST v1/rules', ruleOf('other', 'deny', ['write'], 'amq.topic'));
     expect(await statusOf(node, 'PUT users/app', { tags: 'administrator', password: PASSWORD })).toBe(400);
-    await upgrade();
     expect(await rulesOf(node)).toHaveLength(5);
     expect(await publish()).toBe(401);
 
@@ -247,15 +234,16 @@ test('with a node of a633bc55 a permission becomes rules, which keep their meani
     expect(await publish()).toBe(200);
   }));
 
-test('an import after the upgrade names the earlier rules that it cannot replace, until they are deleted', () =>
-  withOlderNode(['rule-exclusions', 'tables'], async (node, upgrade) => {
+test('an import names the rules of an earlier import that it cannot replace, until they are deleted', () =>
+  withTranslated({ ...all(''), read: '^orders$' }, [], async (node) => {
+    for (const user of ['app', 'external'])
+      await http(node, 'POST v1/rules', ruleOf(user, 'allow', ['read'], 'amqp-shop.orders'));
+    await http(node, 'POST v1/rules', ruleOf('app', 'deny', ['write'], 'amqp-shop.events'));
     const file = {
       permissions: ['app', 'external'].map((user) => ({ user, vhost: 'shop', ...all('q$'), read: '^orders$' })),
       topic_permissions: [{ user: 'app', vhost: 'shop', exchange: 'events', write: '^eu', read: '.*' }],
     };
     const skipped = async () => (await http(node, 'POST definitions', file)).json.skipped;
-    await skipped();
-    await upgrade();
     expect(await skipped()).toMatchObject([
       { name: 'app', reason: expect.stringContaining('deny write amqp-shop.events') },
       { name: 'external', reason: expect.stringContaining('allow read amqp-shop.orders') },
@@ -266,12 +254,10 @@ test('an import after the upgrade names the earlier rules that it cannot replace
     expect((await http(node, 'GET definitions')).json).toMatchObject(file);
   }));
 
-test.each(['addRule', 'deleteRule'])('a change that fails in %s shows as not done, and can be repeated', (step) =>
-  withOlderNode([], async (node, upgrade) => {
-    await http(node, 'PUT permissions/shop/app', all('^orders'));
+test('a change that fails to delete the rules of a permission shows as not done, and can be repeated', () =>
+  withTranslated(all('^orders'), [ruleOf('app', 'allow', RIGHTS, 'amqp-shop.orders*')], async (node) => {
     const before = await rulesOf(node);
-    if (step === 'deleteRule') await upgrade();
-    const failing = vi.spyOn(Access.prototype, step).mockRejectedValue(new Error('Meta is unavailable'));
+    const failing = vi.spyOn(Access.prototype, 'deleteRule').mockRejectedValue(new Error('Meta is unavailable'));
     onTestFinished(() => failing.mockRestore());
     expect(await statusOf(node, 'PUT permissions/shop/app', all('.*'))).toBe(500);
     failing.mockRestore();
@@ -280,14 +266,4 @@ test.each(['addRule', 'deleteRule'])('a change that fails in %s shows as not don
     expect(await statusOf(node, 'PUT permissions/shop/app', all('.*'))).toBe(204);
     expect((await http(node, 'GET permissions/shop/app')).json).toMatchObject(all('.*'));
     expect(JSON.stringify(await rulesOf(node))).not.toContain('orders');
-  }),
-);
-
-test('a permission that an older node cannot read is refused, and the old one stays', () =>
-  withOlderNode(['disposable'], async (node) => {
-    await http(node, 'PUT permissions/%2F/app', all('^orders'));
-    const before = await rulesOf(node);
-    expect(JSON.stringify(await http(node, 'PUT permissions/%2F/app', all('.*')))).toContain('node 9 runs an older');
-    expect(await rulesOf(node)).toEqual(before);
-    expect((await http(node, 'GET permissions/%2F/app')).json).toMatchObject(all('^orders'));
   }));

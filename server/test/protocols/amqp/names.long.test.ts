@@ -1,13 +1,10 @@
 /** Which topic a queue gets, and what happens to the queue when that topic is deleted. */
-import { silentLogger, systemRandom } from '@robustmq/core';
-import { nodeCodec } from '@robustmq/core/internal';
-import { MemoryMeta } from '@robustmq/core/testing';
+import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import amqp from 'amqplib';
 import { expect, test } from 'vitest';
 import { Peer } from '../../../../brokers/mqtt/test/peer.ts';
 import { connectHttp } from '../../../../test/clients/access/http-client.ts';
-import { withNodes } from '../../support/engine-nodes.ts';
 import { command, configIn, inFolder, portOf, withNode } from '../../support/node-fixture.ts';
 
 const sets = ['brokers.amqp.port=0', 'access.anonymous=admin'];
@@ -71,25 +68,6 @@ test("delayed messages and dead letters reach a separate topic, and a deny rule 
     await run(node, 'acl add deny reader read topic failed');
     await expect(read()).rejects.toThrow('403');
   }));
-
-test('separate topics wait for older nodes, and block a rollback', () => {
-  const meta = new MemoryMeta();
-  const putNode = (state) => {
-    const value = nodeCodec.encode({ session: 's', state, features: ['amqp-permissions'] });
-    return meta.commit({ id: systemRandom.uuid(), puts: [{ key: 'node/9', value }] });
-  };
-  return withNodes(meta, async ({ start }) => {
-    const node = await start(1, ...sets);
-    const app = await channelOf(node, 'app');
-    await putNode('down');
-    await app.assertQueue('before');
-    await putNode('removed');
-    await app.assertQueue('after');
-    const { blockers } = JSON.parse(await run(node, 'rollback check 0.1.1 --json'));
-    expect(blockers).toMatchObject([{ feature: 'amqp-separate-topics', uses: ['queue after'] }]);
-    expect(await drain(app, 'before')).toEqual(['last']);
-  });
-});
 
 test("a topic's user neither reads nor removes the retained message of an MQTT name with the same spelling", () =>
   withNode({ sets }, async (node) => {

@@ -7,12 +7,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemRandom } from '@robustmq/core';
-import { initCluster, readUsedFeatures, rowsOf } from '@robustmq/core/internal';
+import { initCluster, rowsOf } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import rhea from 'rhea';
 import { expect, onTestFinished, test } from 'vitest';
-import { nodeCodec } from '../../../../core/src/membership/rows.ts';
 import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
 import { Site } from '../../features/snapshots/site.ts';
 import { configIn, inFolder, portOf, withNode } from '../../support/node-fixture.ts';
@@ -236,23 +235,12 @@ test('a restored snapshot has the policies and the consistent hash exchanges', a
   expect(await drainQueue(channel, 'short')).toEqual(['b']);
 });
 
-test('both are refused while the cluster has an older node, and are stored in rows that such a node skips', () =>
+test('both are stored inside rows of the kind head', () =>
   inFolder(async (folder) => {
     const meta = new MemoryMeta();
     await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
     const node = await startNode(await configIn(folder, sets), { logger: silentLogger, wrapMeta: () => meta });
     try {
-      const value = nodeCodec.encode({ session: 's', state: 'down', features: ['disposable'] });
-      await meta.commit({ id: 'older', guards: [], puts: [{ key: 'node/9', value }] });
-      const refused = await http(node, 'PUT policies/%2F/p', { pattern: '', definition: { 'max-length': 99 } });
-      expect(refused.json.reason).toContain('node 9 runs an older release');
-      await expect(declareHashed(await channelOn(node))).rejects.toThrow('node 9 runs an older release');
-      const file = { policies: [{ name: 'p', pattern: '', definition: TO_DEAD }], queues: [{ name: 'q' }] };
-      expect((await http(node, 'POST definitions/%2F', file)).json.reason).toContain('nothing was imported: node 9');
-      expect((await http(node, 'GET queues/%2F/q')).status).toBe(404);
-      await meta.commit({ id: 'gone', guards: [], deletes: ['node/9'] });
-      await http(node, 'POST definitions/%2F', { policies: [{ name: 'bad', pattern: '(', definition: TO_DEAD }] });
-      expect(await readUsedFeatures(meta)).toEqual({});
       await put(node, 'p', '', { 'max-length': 99 });
       await declareHashed(await channelOn(node));
       const rows = (await Array.fromAsync(rowsOf(meta, ''))).map((row) => `${Buffer.from(row.value.subarray(4))}`);

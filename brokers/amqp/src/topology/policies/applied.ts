@@ -1,20 +1,11 @@
 /** Works out what the policies of a virtual host mean for one queue or exchange. */
 import { type FieldTable, NO_FIELDS } from '../../model/message.ts';
 import { isStrategyIgnored, STRATEGY } from '../../queue/rules.ts';
+import { withImportedRoute } from '../../stored/imported-route.ts';
 import { textOf } from '../fields.ts';
 import { isReplyQueue } from '../reply-names.ts';
-import {
-  ALTERNATE_KEY,
-  argumentsFrom,
-  effectiveArguments,
-  isSupportedKey,
-  mergeArguments,
-  type TargetType,
-} from './definition.ts';
+import { argumentsFrom, effectiveArguments, isSupportedKey, mergeArguments, type TargetType } from './definition.ts';
 import { type Match, NO_MATCH, type PolicySet } from './policy-set.ts';
-
-const EXCHANGE_ARGUMENTS = ['x-dead-letter-exchange', ALTERNATE_KEY];
-const ROUTE_ARGUMENTS = [...EXCHANGE_ARGUMENTS, 'x-dead-letter-routing-key'];
 
 export interface HostPolicies {
   readonly policies: PolicySet;
@@ -26,7 +17,7 @@ export interface PolicyTarget {
   readonly name: string;
   /** The arguments as declared. */
   readonly arguments: FieldTable;
-  /** The arguments that an import under an earlier release took from a policy. See {@link withImportedRoute}. */
+  /** The arguments that were copied from a policy into the stored entry. */
   readonly imported: FieldTable;
 }
 
@@ -63,15 +54,6 @@ export function applyPolicies(host: HostPolicies, target: PolicyTarget, before?:
     effective,
     hasPolicyRoute: setsRoute === true,
   };
-}
-
-/**
- * A matching policy replaces the imported arguments. Their priority was not stored, and messages would be discarded
- * without their dead-letter or alternate exchange, so that stays unless the policy names another.
- */
-function withImportedRoute(ofPolicy: FieldTable, imported: FieldTable): FieldTable {
-  if (imported.size === 0 || EXCHANGE_ARGUMENTS.some((name) => ofPolicy.has(name))) return ofPolicy;
-  return new Map([...[...imported].filter(([name]) => ROUTE_ARGUMENTS.includes(name)), ...ofPolicy]);
 }
 
 function operatorArguments(definition: FieldTable, type: TargetType): FieldTable {

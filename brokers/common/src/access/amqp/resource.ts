@@ -35,7 +35,7 @@ export interface TaggedResource extends Extract<Resource, { readonly type: 'clus
 export interface AmqpAuthor extends StoredPrincipal {
   /** The exchange whose permission lets a message into its queue, or to its MQTT name. */
   readonly amqp?: AmqpTarget;
-  /** Earlier releases ignore this, and so hold the messages of a deleted author. */
+  /** Lets the author's messages outlive the author. */
   readonly grant?: Grant;
   /** What access rules call the message's queue, if it has a separate topic. */
   readonly queue?: string;
@@ -43,7 +43,7 @@ export interface AmqpAuthor extends StoredPrincipal {
 
 /** What an author was allowed at the time. */
 export interface Grant {
-  /** Unknown for the authors that an earlier release stored. */
+  /** The generation of the author's name. Absent if it is unknown. */
   readonly generation?: number;
   /** A RabbitMQ permission allowed the exchange. As there, it is not checked again. */
   readonly byPermission?: boolean;

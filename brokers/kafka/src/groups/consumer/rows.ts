@@ -1,14 +1,13 @@
 /**
- * Stores consumer-protocol groups in the head and member rows of classic groups, under an added `consumer` field. An
- * older release cannot load a shard with a new kind of row, but it reads these as an empty group with its offsets.
+ * Stores consumer-protocol groups in the head and member rows of classic groups, under an added `consumer` field.
  */
 import type { StateRecord } from '@robustmq/broker-common';
 import { CONSUMER } from '../consumer-protocol.ts';
 import { headRecord, memberRecord, type StoredHead, type StoredMember } from '../records.ts';
 import { ConsumerGroup, type ConsumerMember } from './consumer-group.ts';
 
-/** The `emptySince` of a group that has members. It keeps an older release from expiring the group's offsets. */
-export const NOT_EMPTY: number = 2 ** 52;
+/** The `emptySince` of a group that has members. */
+const NOT_EMPTY = 2 ** 52;
 /** Matches no head, so the row is never restored as a member of a classic group. */
 const NO_GENERATION = -1;
 
@@ -22,6 +21,11 @@ export function headRow(group: ConsumerGroup, now: number, holdMs: number = grou
     emptySince: members.size === 0 ? now : NOT_EMPTY,
     consumer: { since, assignmentEpoch, ...(holdMs > 0 && { holdMs }) },
   });
+}
+
+/** For an empty group: whether a release without this protocol removed its members, and so did not note when. */
+export function lacksEmptySince(head: StoredHead | null): boolean {
+  return head?.emptySince === NOT_EMPTY;
 }
 
 /**

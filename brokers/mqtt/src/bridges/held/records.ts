@@ -1,6 +1,5 @@
 /**
- * The records of a bridge's log of held messages. Each is a valid dead letter with one more header, so a release that
- * does not hold messages hides them from subscribers, and can retry them.
+ * The records of a bridge's log of held messages. Each is a valid dead letter with one more header.
  */
 import { crc32 } from 'node:zlib';
 import type { Message } from '@robustmq/broker-common';

@@ -56,7 +56,7 @@ interface Commands {
   checked: [HalfKey, null];
   /** Commits an offset. Returns false if the limit on stored offsets is reached. */
   commit: [GroupKey & ShardRef & { readonly offset: number }, boolean];
-  /** A node of an earlier release ignores `shard`, and returns the offsets of the whole topic. */
+  /** A group's offsets: all, those of one topic, or that of one shard. */
   offsets: [
     GroupKey & { readonly topicId?: string | undefined; readonly shard?: number | undefined },
     readonly (ShardRef & { readonly offset: number })[],
@@ -70,7 +70,7 @@ interface Commands {
   forget: [GroupKey, boolean];
   /** The offsets of all groups in one shard, computed while they are iterated. Never sent to another node. */
   allOffsets: [object, Iterable<GroupOffsets>];
-  /** Lists the groups in one shard. A node of an earlier release ignores `topicId`. */
+  /** Lists the groups in one shard. */
   groups: [{ readonly topicId?: string | undefined }, readonly string[]];
   /** Lists the ids of topics that have offsets or locks in one shard. */
   topics: [object, readonly string[]];

@@ -1,6 +1,6 @@
 import { isStorageError, Pace } from '@robustmq/core';
-import type { QueueServices } from './backing.ts';
-import { claimantOf, releaseAbandoned } from './topic-claim.ts';
+import type { QueueServices } from '../queue/backing.ts';
+import { claimantOf, releaseAbandoned } from '../queue/topic-claim.ts';
 
 /**
  * Releases topics that are still claimed by deleted queues; the release built from commit 015ad3f6 leaves such claims

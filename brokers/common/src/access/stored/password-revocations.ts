@@ -1,9 +1,9 @@
 import { hasReference } from '@robustmq/core/internal';
-import type { AccessOptions } from './access-options.ts';
-import type { AccessStore } from './access-store.ts';
-import type { UserRow } from './rows.ts';
-import { fits, isScramMechanism } from './scram.ts';
-import { isUnexpandedPassword } from './unexpanded-password.ts';
+import type { AccessOptions } from '../access-options.ts';
+import type { AccessStore } from '../access-store.ts';
+import type { UserRow } from '../rows.ts';
+import { fits, isScramMechanism } from '../scram.ts';
+import { isUnexpandedPassword } from '../unexpanded-password.ts';
 
 /** Finds stored passwords that are unexpanded references. Refusing the text is not enough: SCRAM never sends it. */
 export class PasswordRevocations {

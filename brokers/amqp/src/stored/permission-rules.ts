@@ -1,15 +1,12 @@
 /**
- * Converts RabbitMQ permissions to access rules for translated-permissions.ts. Access rules support only names and
- * prefixes. A generated rule matches no name that the pattern does not match, and none in another vhost.
+ * The access rules to which a RabbitMQ permission was translated. Access rules support only names and prefixes.
+ * Such a rule matches no name that the pattern does not match, and none in another vhost.
  */
 import { DERIVED_PREFIX } from '@robustmq/broker-common/internal';
 import type { AccessRule, RuleOperation } from '@robustmq/core';
+import { matchesEverything, type Patterns, RIGHTS, type Right } from '../management/rights.ts';
 import type { QueueStore } from '../model/stored-queue.ts';
 import { DEFAULT_HOST } from '../topology/catalog.ts';
-
-export const RIGHTS = ['configure', 'write', 'read'] as const;
-export type Right = (typeof RIGHTS)[number];
-export type Patterns = Readonly<Record<Right, string>>;
 
 const OPERATIONS: Readonly<Record<Right, readonly RuleOperation[]>> = {
   configure: ['create', 'delete'],
@@ -20,7 +17,6 @@ const OPERATIONS: Readonly<Record<Right, readonly RuleOperation[]>> = {
 const MAX_ALTERNATIVES = 50;
 
 const MATCHES_NOTHING = /^(\^\$)?$/;
-const MATCHES_EVERYTHING = /^\^?\.[*+]\$?$/;
 /**
  * Matches `^name$`, `^prefix` and `^prefix.*`. An unescaped dot is treated as a literal dot, which is what people
  * usually mean.
@@ -84,14 +80,10 @@ function reachesHost(ruleName: string, vhost: string, store: Topics): boolean {
   return text !== ruleName && hostPrefix.startsWith(text) && !ruleName.endsWith(`!${DERIVED_PREFIX}*`);
 }
 
-export function matchesEverything(pattern: string): boolean {
-  return MATCHES_EVERYTHING.test(pattern);
-}
-
 /** Empty unless the whole pattern consists of names and prefixes. */
 function namesIn(pattern: string): { readonly text: string; readonly isWhole: boolean }[] {
   if (MATCHES_NOTHING.test(pattern)) return [];
-  if (MATCHES_EVERYTHING.test(pattern)) return [{ text: '', isWhole: false }];
+  if (matchesEverything(pattern)) return [{ text: '', isWhole: false }];
   const [, inner, end = ''] = /^\^\((?:\?:)?([^()]*)\)(\$|\.\*\$?|)$/.exec(pattern) ?? [];
   const choices = inner === undefined ? pattern.split('|') : inner.split('|').map((each) => `^${each}${end}`);
   const names = choices.flatMap((choice) => {

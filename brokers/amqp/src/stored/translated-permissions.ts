@@ -3,20 +3,15 @@
  * again or deleted.
  */
 import type { Access } from '@robustmq/broker-common';
-import type { HostPermission, PermissionsRow } from '@robustmq/broker-common/internal';
+import type { HostPermission, PermissionsRow, TopicPermission } from '@robustmq/broker-common/internal';
 import type { AccessRule, Role } from '@robustmq/core';
-import { type Account, type Accounts, ADMIN_TAG, type User } from './accounts.ts';
-import { badRequest, type Call } from './call.ts';
-import { filterInSlices } from './listing.ts';
-import {
-  contradicts,
-  hostPrefixOf,
-  matchesEverything,
-  type Patterns,
-  RIGHTS,
-  type Right,
-  rulesFor,
-} from './permission-rules.ts';
+import { type Account, type Accounts, ADMIN_TAG, type User } from '../management/accounts.ts';
+import { badRequest, type Call } from '../management/call.ts';
+import { filterInSlices } from '../management/listing.ts';
+import { matchesEverything, type Patterns, RIGHTS, type Right } from '../management/rights.ts';
+import { contradicts, hostPrefixOf, rulesFor } from './permission-rules.ts';
+
+type Report = (reason: string) => void;
 
 const RULE_CONCURRENCY = 8;
 const MAX_RULES_IN_MESSAGE = 10;
@@ -50,7 +45,7 @@ export class TranslatedPermissions {
       permissions: [...new Map([...permissions, ...previous].map((each) => [each.vhost, each])).values()].map(
         (permission) => {
           const patternOf = (right: Right): string =>
-            this.rulesOf(user, permission, [right]).every((rule) => stored.has(keyOf(rule))) ? permission[right] : '';
+            this.#rulesOf(user, permission, [right]).every((rule) => stored.has(keyOf(rule))) ? permission[right] : '';
           const { vhost } = permission;
           return { vhost, configure: patternOf('configure'), write: patternOf('write'), read: patternOf('read') };
         },
@@ -58,7 +53,7 @@ export class TranslatedPermissions {
     }));
   }
 
-  rulesOf(user: string, permission: HostPermission, rights: readonly Right[] = RIGHTS): AccessRule[] {
+  #rulesOf(user: string, permission: HostPermission, rights: readonly Right[] = RIGHTS): AccessRule[] {
     const { vhost } = permission;
     return rights.flatMap((right) =>
       rulesFor({ user, vhost, right, pattern: permission[right] }, this.#call.topology.store),
@@ -69,7 +64,7 @@ export class TranslatedPermissions {
   async remove(user: User, vhost: string): Promise<void> {
     const removed = permissionsIn(user, vhost);
     if (removed.length === 0) return;
-    await this.#deleteRules(removed.flatMap((each) => this.rulesOf(user.name, each)));
+    await this.#deleteRules(removed.flatMap((each) => this.#rulesOf(user.name, each)));
     const isElsewhere = (each: HostPermission): boolean => each.vhost !== vhost;
     await this.#accounts.change(user.name, ({ permissions, previous }) => ({
       permissions: permissions.filter(isElsewhere),
@@ -98,9 +93,9 @@ export class TranslatedPermissions {
 
   /** Rules without patterns may have been written by hand, so they are named and not deleted. */
   async checkOtherRules(name: string, vhost: string, patterns: Patterns | undefined): Promise<void> {
-    const overriding = await this.overridingRules(name, vhost, patterns);
+    const overriding = await this.#overridingRules(name, vhost, patterns);
     const account = await this.#accounts.find(name);
-    const known = (account ? permissionsIn(account, vhost) : []).flatMap((each) => this.rulesOf(name, each));
+    const known = (account ? permissionsIn(account, vhost) : []).flatMap((each) => this.#rulesOf(name, each));
     const keys = new Set(known.map(keyOf));
     const others = await filterInSlices(this.#call, overriding, (rule) => !keys.has(keyOf(rule)));
     if (others.length === 0) return;
@@ -110,7 +105,7 @@ export class TranslatedPermissions {
   }
 
   /** The stored rules of a name that allow more in the vhost than the patterns, or deny all of it. */
-  overridingRules(name: string, vhost: string, patterns: Patterns | undefined): Promise<AccessRule[]> {
+  #overridingRules(name: string, vhost: string, patterns: Patterns | undefined): Promise<AccessRule[]> {
     const { store } = this.#call.topology;
     return filterInSlices(
       this.#call,
@@ -119,8 +114,24 @@ export class TranslatedPermissions {
     );
   }
 
+  /** Reports the rules that an import has left for these patterns, or for wider ones. */
+  async reportLeftFor(user: string, vhost: string, patterns: Patterns | undefined, report: Report): Promise<void> {
+    const own = patterns === undefined ? [] : this.#rulesOf(user, { ...patterns, vhost });
+    await this.#reportRemaining([...own, ...(await this.#overridingRules(user, vhost, patterns))], report);
+  }
+
+  /** Reports the rules that an import has left for a topic permission, which denied it the whole exchange. */
+  async reportDenials(user: string, permission: TopicPermission, report: Report): Promise<void> {
+    const name = this.#call.topology.store.topicOf(permission.vhost, permission.exchange);
+    const rules = (['write', 'read'] as const)
+      // `.+` does not match the empty routing key
+      .filter((right) => !matchesEverything(permission[right]) || permission[right].includes('+'))
+      .map((operation): AccessRule => ({ effect: 'deny', user, host: '*', operation, resource: 'topic', name }));
+    await this.#reportRemaining(rules, report);
+  }
+
   /** Reports those of the rules that are stored. Nothing records whether an import or an operator added them. */
-  async reportRemaining(rules: readonly AccessRule[], report: (reason: string) => void): Promise<void> {
+  async #reportRemaining(rules: readonly AccessRule[], report: Report): Promise<void> {
     if (rules.length === 0) return;
     const keys = new Set(rules.map(keyOf));
     const users = new Set(rules.map(({ user }) => user));
