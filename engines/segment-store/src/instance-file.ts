@@ -1,10 +1,9 @@
 import { join } from 'node:path';
-import { type FileSystem, type Random, StorageError } from '@robustmq/core';
+import { type FileSystem, isDiskFull, type Random, StorageError } from '@robustmq/core';
 import { readFile, replaceFileDurably } from './durable-file.ts';
 
-export const BASE_FORMAT = 1;
-/** The WAL may contain `direct` entries. */
-export const DIRECT_FORMAT = 2;
+/** In format 1, which is read too, the WAL has no `direct` entries. */
+const FORMAT = 2;
 
 export interface Instance {
   readonly incarnation: string;
@@ -21,10 +20,10 @@ export async function readInstance(fs: FileSystem, dir: string): Promise<Instanc
   if (bytes === undefined) return undefined;
   const match = /^RMQL (\d+)\n([0-9a-f-]{36})?/.exec(bytes.toString());
   const version = Number(match?.[1]);
-  if (version > DIRECT_FORMAT)
+  if (version > FORMAT)
     throw new StorageError(
       'FORMAT_TOO_NEW',
-      `The directory has format ${version}, but this release supports up to ${DIRECT_FORMAT}`,
+      `The directory has format ${version}, but this release supports up to ${FORMAT}`,
       {
         where: path,
         hint: 'It was written by a newer release: start that release',
@@ -33,16 +32,30 @@ export async function readInstance(fs: FileSystem, dir: string): Promise<Instanc
   if (match?.[2] !== undefined) return { incarnation: match[2], format: version };
   throw new StorageError('CORRUPT', 'The file that identifies the directory is damaged', {
     where: path,
-    hint: `It holds the line "RMQL ${BASE_FORMAT}" or "RMQL ${DIRECT_FORMAT}" and a uuid: restore it from a copy`,
+    hint: `It holds the line "RMQL ${FORMAT}" and a uuid: restore it from a copy`,
   });
 }
 
 export async function writeInstance(fs: FileSystem, dir: string, random: Random): Promise<string> {
   const incarnation = random.uuid();
-  await setFormat(fs, dir, incarnation, BASE_FORMAT);
+  await write(fs, dir, incarnation);
   return incarnation;
 }
 
-export function setFormat(fs: FileSystem, dir: string, incarnation: string, format: number): Promise<void> {
-  return replaceFileDurably(fs, join(dir, 'INSTANCE'), Buffer.from(`RMQL ${format}\n${incarnation}\n`));
+/**
+ * Gives the directory the current format. A full disk must still open, so that its records can be read and deleted.
+ * @returns false if there was no space for it
+ */
+export async function raiseFormat(fs: FileSystem, dir: string, { incarnation, format }: Instance): Promise<boolean> {
+  try {
+    if (format < FORMAT) await write(fs, dir, incarnation);
+    return true;
+  } catch (error) {
+    if (isDiskFull(error)) return false;
+    throw error;
+  }
+}
+
+function write(fs: FileSystem, dir: string, incarnation: string): Promise<void> {
+  return replaceFileDurably(fs, join(dir, 'INSTANCE'), Buffer.from(`RMQL ${FORMAT}\n${incarnation}\n`));
 }

@@ -9,14 +9,13 @@ import {
   readCheckpoint,
   surveySegmentFiles,
 } from './crash-recovery.ts';
-import { DirectFormat } from './direct-format.ts';
 import { DirectWrites } from './direct-writes.ts';
 import { DiskSpace } from './disk-space.ts';
 import { ioError, rewriteRange } from './durable-file.ts';
 import type { EngineParts } from './engine-parts.ts';
 import { checkDirectWrites } from './fence.ts';
 import { FileCache } from './file-cache.ts';
-import { DIRECT_FORMAT, readInstance, writeInstance } from './instance-file.ts';
+import { raiseFormat, readInstance, writeInstance } from './instance-file.ts';
 import { Rebuild } from './rebuild.ts';
 import { replayBacklog } from './replay-backlog.ts';
 import { SegmentPaths } from './segment/segment-files.ts';
@@ -118,6 +117,7 @@ async function openLocked(
   if (rebuild.lastGroup !== undefined) await rewriteRange(fs, rebuild.lastGroup);
   if (known === undefined) await fs.syncDirectory(dirname(dir));
   const incarnation = known?.incarnation ?? (await writeInstance(fs, dir, ctx.random));
+  const allowsDirectWrites = known === undefined || (await raiseFormat(fs, dir, known));
   const generation = Math.max(found.generation, survey.highestGeneration) + 1;
   const nextSequence = Math.max(found.nextSequence, survey.highestSequence + 1);
 
@@ -195,16 +195,13 @@ async function openLocked(
       else if (!space.full) services.engine?.report({ status: 'ok', detail: '' });
     },
   });
-  const format = new DirectFormat(ctx, dir, incarnation, known?.format === DIRECT_FORMAT ? end : undefined);
-  await format.followBarrier();
   const direct = new DirectWrites({
     fs,
     paths,
     cache,
     wal,
     writeBack,
-    format,
-    minBytes: settings.directWriteBytes ?? DIRECT_WRITE_BYTES,
+    minBytes: allowsDirectWrites ? (settings.directWriteBytes ?? DIRECT_WRITE_BYTES) : 0,
     maxQueuedBytes: settings.ringBytes,
     writtenBytes: ctx.metrics.counter(
       'robust_direct_write_bytes_total',

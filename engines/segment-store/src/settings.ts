@@ -81,7 +81,7 @@ export const STORE_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
   directWriteBytes: size(
     'directWriteBytes',
     0,
-    'Appends of at least this size are written once, to the segment file, instead of also to the write-ahead log. 0 turns this off, so that a crash does not delay a rollback',
+    'Appends of at least this size are written once, to the segment file, instead of also to the write-ahead log. 0 turns this off',
   ),
   writeBackBytes: size('writeBackBytes', 4096, 'Write a segment to its file once it has this much in memory'),
   tailBytes: size(

@@ -312,7 +312,6 @@ export class SegmentStoreEngine implements SegmentStore {
       await checkpointer.close();
       await wal.close();
       await cache.close();
-      await direct?.close(checkpointer.place.position);
     } finally {
       await logReads.close();
       await lock.release();

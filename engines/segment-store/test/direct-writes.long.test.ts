@@ -1,4 +1,4 @@
-import { type EngineContext, noopMetrics, type SegmentWriter } from '@robustmq/core';
+import { noopMetrics, type SegmentWriter } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { SegmentStoreSettings } from '../src/settings.ts';
@@ -199,61 +199,38 @@ describe('a faulty disk', () => {
   });
 });
 
-describe("the directory's format", () => {
-  test('is raised while the log has direct entries, also after a crash', async () => {
-    const { disk, engine, append } = await setUp();
+describe('a directory of format 1', () => {
+  test.each([
+    ['gets format 2 when it opens', undefined, [2, LARGE]],
+    ['opens without direct writes if there is no space to change its format', 'ENOSPC', [1, 0]],
+  ])('%s', async (_, fault, expected) => {
+    const disk = new MemoryDisk();
+    await (await openInMemory(disk)).engine.close();
+    disk.files.get('/r/INSTANCE')?.write('RMQL 1');
+    if (fault !== undefined) failOnce(disk, 'write /r/INSTANCE', fault);
+    const { append, counter, expectIntact } = await setUp({}, disk);
     await append(LARGE);
-    const crashed = disk.copy();
-    await engine.close();
-    expect([formatOf(crashed), formatOf(disk)]).toEqual([2, 1]);
-    failOnce(crashed, `sync ${FILE}`, 'EIO');
-    await (await openInMemory(crashed)).engine.close();
-    expect(formatOf(crashed)).toBe(2);
-    await (await openInMemory(crashed)).engine.close();
-    expect(formatOf(crashed)).toBe(1);
-  });
-
-  test('stays as it is with directWriteBytes 0', async () => {
-    const { disk, append, counter, expectIntact } = await setUp({ directWriteBytes: 0 });
-    await append(LARGE);
-    expect([formatOf(disk), counter.value]).toEqual([1, 0]);
+    expect([formatOf(disk), counter.value]).toEqual(expected);
     await expectIntact(1);
-  });
-
-  test('is raised only when all nodes are upgraded and the file can be written', async () => {
-    let isUpgraded = false;
-    const { disk, clock, append, counter, expectIntact } = await setUp({}, async () => isUpgraded);
-    const appendLater = async (): Promise<number[]> => {
-      await clock.advance(10_000);
-      await append(LARGE);
-      await settle();
-      await append(LARGE);
-      return [formatOf(disk), counter.value];
-    };
-    expect(await appendLater()).toEqual([1, 0]);
-    isUpgraded = true;
-    failOnce(disk, 'rename /r/INSTANCE', 'EIO');
-    expect(await appendLater()).toEqual([1, 0]);
-    expect(await appendLater()).toEqual([2, LARGE]);
-    await expectIntact(6);
   });
 });
 
-/** Opens a store whose format is raised, if it may be, with the empty segment `a`. */
-async function setUp(
-  config: Partial<SegmentStoreSettings> = {},
-  allNodesSupport: EngineContext['allNodesSupport'] = async () => true,
-) {
-  const disk = new MemoryDisk();
+test('directWriteBytes 0 turns direct writes off', async () => {
+  const { append, counter, expectIntact } = await setUp({ directWriteBytes: 0 });
+  await append(LARGE);
+  expect(counter.value).toBe(0);
+  await expectIntact(1);
+});
+
+/** Opens a store with the empty segment `a`. */
+async function setUp(config: Partial<SegmentStoreSettings> = {}, disk = new MemoryDisk()) {
   const clock = new VirtualClock();
   const counter = { value: 0 };
   const { engine } = await openInMemory(disk, {
     config: { directWriteBytes: 8192, walFileBytes: 512 * 1024, ...config },
     clock,
-    context: { metrics: { ...noopMetrics, counter: () => counter }, allNodesSupport },
+    context: { metrics: { ...noopMetrics, counter: () => counter } },
   });
-  await (await create(engine, 'first')).append([sized(0, LARGE)], { base: 0 });
-  await settle();
   const writer = await create(engine, 'a');
   const expected: Buffer[] = [];
   const append = (bytes: number, to: SegmentWriter = writer): Promise<{ readonly next: number }> => {

@@ -10,7 +10,7 @@ describe('the INSTANCE file', () => {
     const disk = new MemoryDisk();
     const written = await writeInstance(disk.fs, '/r', new SeededRandom(1));
     expect(written).toMatch(/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/);
-    expect(disk.files.get('/r/INSTANCE')?.toString()).toBe(`RMQL 1\n${written}\n`);
+    expect(disk.files.get('/r/INSTANCE')?.toString()).toBe(`RMQL 2\n${written}\n`);
     expect(disk.calls).toEqual([
       'create /r/INSTANCE.tmp',
       'write /r/INSTANCE.tmp',
@@ -18,7 +18,7 @@ describe('the INSTANCE file', () => {
       'rename /r/INSTANCE',
       'syncDirectory /r',
     ]);
-    expect(await readInstance(disk.fs, '/r')).toEqual({ incarnation: written, format: 1 });
+    expect(await readInstance(disk.fs, '/r')).toEqual({ incarnation: written, format: 2 });
     expect(disk.openHandles).toBe(0);
   });
 
@@ -61,7 +61,7 @@ describe('the INSTANCE file', () => {
       await expect(readInstance(disk.fs, '/r')).rejects.toMatchObject({
         code: expected,
         where: '/r/INSTANCE',
-        hint: expect.stringContaining(expected === 'CORRUPT' ? 'RMQL 1' : 'newer'),
+        hint: expect.stringContaining(expected === 'CORRUPT' ? 'RMQL 2' : 'newer'),
       });
     expect(disk.openHandles).toBe(0);
   });

@@ -46,7 +46,7 @@ export async function openInMemory(
     readonly logged?: string[];
     readonly seed?: number;
     readonly holdsCopies?: boolean;
-    readonly context?: Partial<Pick<EngineContext, 'fs' | 'metrics' | 'allNodesSupport'>>;
+    readonly context?: Partial<Pick<EngineContext, 'fs' | 'metrics'>>;
   } = {},
 ): Promise<InMemoryEngine> {
   const health: EngineHealth[] = [];

@@ -178,7 +178,7 @@ test('a directory of a newer release is refused, and a wiped one gets a new inca
   const first = await open(dir);
   await first.engine.close();
   const name = readFileSync(join(dir, 'INSTANCE'), 'utf8');
-  writeFileSync(join(dir, 'INSTANCE'), name.replace('RMQL 1', 'RMQL 3'));
+  writeFileSync(join(dir, 'INSTANCE'), name.replace('RMQL 2', 'RMQL 3'));
   await expect(open(dir)).rejects.toMatchObject({ code: 'FORMAT_TOO_NEW' });
   writeFileSync(join(dir, 'INSTANCE'), 'nonsense');
   await expect(open(dir)).rejects.toMatchObject({ code: 'CORRUPT' });
