@@ -34,8 +34,3 @@ export function decodeError(bytes: Uint8Array): StorageError {
     return new StorageError('IO_ERROR', 'the other node answered with an error that cannot be read', { cause });
   }
 }
-
-export function notIdentified(node: number, service: string): StorageError {
-  const message = `node ${node} runs an older release, and is not known to belong to this cluster yet`;
-  return new StorageError('NODE_DOWN', message, { where: service });
-}

@@ -35,15 +35,14 @@ export interface Hello extends Omit<Identity, 'secret'> {
   /** With a secret: the challenge that the peer's proof must cover. */
   readonly nonce?: string;
   readonly proof?: string;
-  /** For the peer's {@link PeerCheck}. Commit c070b21f and nodes that have not joined yet send none. */
+  /** For the peer's {@link PeerCheck}. A process that only looks for members, or asks to join, sends none. */
   readonly claims?: Claims | undefined;
   /** The sender's {@link PeerCheck} refuses the peer. It comes with the proof, so that both sides can trust it. */
   readonly refusal?: string | undefined;
 }
 
 type Claims = Readonly<Record<string, unknown>>;
-type CheckedPeer = Pick<Hello, 'node' | 'session' | 'to'>;
-type ClaimingPeer = CheckedPeer & { readonly claims: Claims };
+type ClaimingPeer = Pick<Hello, 'node' | 'session' | 'to'> & { readonly claims: Claims };
 
 /** Tells apart nodes that know the same secret. */
 export interface PeerCheck {
@@ -55,17 +54,18 @@ export interface PeerCheck {
   heard?(peer: ClaimingPeer, refusal: string | undefined): void;
   /** Called when either side refuses the other's claims, after the peer has proven the secret. */
   refused?(node: number, why: string): void;
-  /** Checks peers that send no claims, which are otherwise accepted. `to` is set if either side dialed a node id. */
-  readonly withoutClaims?: {
-    /** Called in the handshake, and when something is not allowed. A reason closes the connection. */
-    refusal(peer: CheckedPeer): string | undefined;
-    /** Called for each message and request in either direction. If false, it is dropped or fails. */
-    allows(peer: CheckedPeer, service: string): boolean;
-  };
 }
 
 export function hasClaims(hello: Hello): hello is Hello & ClaimingPeer {
   return hello.claims !== undefined;
+}
+
+/** The refusal of a peer without claims, on a connection between two node ids. Calls to an address need none. */
+export function withoutClaims({ node }: Hello): Refusal {
+  return {
+    message: `node ${node} has not joined yet, or its release is too old to run in this cluster`,
+    hint: 'To upgrade from such a release, stop all nodes and start them on the new one',
+  };
 }
 
 /** Why a peer was rejected, and how to fix it. */

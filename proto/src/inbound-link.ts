@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { type Clock, Credit, type Random, StorageError, type Timer } from '@robustmq/core';
 import { Connection, type Message } from './connection.ts';
-import { encodeError, notIdentified } from './errors.ts';
+import { encodeError } from './errors.ts';
 import { type Body, joined, KIND, piecesOf } from './frame.ts';
 import {
   decodeHello,
@@ -17,6 +17,7 @@ import {
   type Refusal,
   validateHello,
   versionWith,
+  withoutClaims,
 } from './hello.ts';
 import { CREDIT_BYTES, IncomingCall } from './incoming-call.ts';
 import { decodeRequest, serviceOf } from './request.ts';
@@ -72,7 +73,7 @@ export class InboundLink {
     else if (kind === KIND.cancel) this.#calls.get(correlation)?.abort();
     else if (kind === KIND.message) {
       const { service, body: own } = decodeRequest(body);
-      if (this.#allows(this.#hello, service)) services.take(service, own, this.#hello.node);
+      services.take(service, own, this.#hello.node);
     } else throw new Error(`the connecting node sent an unexpected message of kind ${kind}`);
   }
 
@@ -86,7 +87,8 @@ export class InboundLink {
       return;
     }
     this.#options.called?.(hello);
-    const refusal = validateHello(self, hello) ?? this.#refusalWithoutClaims(hello);
+    const lacksClaims = peerCheck !== undefined && hello.to !== undefined && !hasClaims(hello);
+    const refusal = validateHello(self, hello) ?? (lacksClaims ? withoutClaims(hello) : undefined);
     if (refusal !== undefined) {
       this.#refuse(refusal);
       return;
@@ -124,18 +126,6 @@ export class InboundLink {
     return false;
   }
 
-  #allows(hello: Hello, service: string): boolean {
-    if (hasClaims(hello) || this.#options.peerCheck?.withoutClaims?.allows(hello, service) !== false) return true;
-    const refusal = this.#refusalWithoutClaims(hello);
-    if (refusal !== undefined) this.#refuse(refusal);
-    return false;
-  }
-
-  #refusalWithoutClaims(hello: Hello): Refusal | undefined {
-    const message = hasClaims(hello) ? undefined : this.#options.peerCheck?.withoutClaims?.refusal(hello);
-    return message === undefined ? undefined : { message };
-  }
-
   #accept(hello: Hello): void {
     this.#handshakeTimer.cancel();
     this.#hello = hello;
@@ -160,7 +150,6 @@ export class InboundLink {
     let answer: Body;
     try {
       const { service, timeoutMs, body } = decodeRequest(bytes);
-      if (!this.#allows(hello, service)) throw notIdentified(node, service);
       call = new IncomingCall(session, timeoutMs, clock, this.#creditOf);
       this.#calls.set(correlation, call);
       answer = await services.answer(service, body, node, call);

@@ -5,13 +5,12 @@ import { type Clock, type Counter, Credit, type Logger, type Random, StorageErro
 import { Backoff, MTU_PROBE } from '@robustmq/core/internal';
 import type { Address } from './address.ts';
 import { Connection, MAX_MESSAGE_BYTES, type Message } from './connection.ts';
-import { decodeError, notIdentified } from './errors.ts';
+import { decodeError } from './errors.ts';
 import { type Body, bytesOf, KIND } from './frame.ts';
 import {
   decodeHello,
   decodeRefusal,
   encodeHello,
-  type Hello,
   hasClaims,
   type Identity,
   isProof,
@@ -19,6 +18,7 @@ import {
   proofOf,
   validateHello,
   versionWith,
+  withoutClaims,
 } from './hello.ts';
 import { encodeRequest } from './request.ts';
 
@@ -73,7 +73,6 @@ export class Link {
   /** The peer's request credit, set after the handshake. */
   #credit: Credit | undefined;
   #creditBytes = 0;
-  #peerWithoutClaims: Hello | undefined;
   #waiting: PendingCall[] = [];
   #isWaitingForCredit = false;
   readonly #inFlight = new Map<number, PendingCall>();
@@ -138,7 +137,7 @@ export class Link {
       this.#connect();
       return false;
     }
-    if (this.#connection.queuedBytes + bytesOf(body) > MAX_MESSAGES_BYTES || !this.#allows(service)) return false;
+    if (this.#connection.queuedBytes + bytesOf(body) > MAX_MESSAGES_BYTES) return false;
     const correlation = this.#nextCorrelation();
     this.#connection.send({ kind: KIND.message, correlation, body: encodeRequest(service, 0, body) });
     return true;
@@ -191,12 +190,6 @@ export class Link {
     }
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       const pending = next;
-      if (!this.#allows(pending.service)) {
-        this.#waiting.shift();
-        pending.isOver = true;
-        pending.reject(notIdentified(this.#options.to ?? 0, pending.service));
-        continue;
-      }
       const cost = this.#costOf(pending.cost);
       const creditAvailable = credit.wait(cost);
       if (creditAvailable !== undefined) {
@@ -217,16 +210,6 @@ export class Link {
       };
       connection.send({ kind: KIND.request, correlation: pending.correlation, body: pending.body, sent });
     }
-  }
-
-  /** Closes the connection if the peer is refused. */
-  #allows(service: string): boolean {
-    const peer = this.#peerWithoutClaims;
-    const check = this.#options.peerCheck?.withoutClaims;
-    if (peer === undefined || check === undefined || check.allows(peer, service)) return true;
-    const why = check.refusal(peer);
-    if (why !== undefined) this.#connection?.close(new Error(why));
-    return false;
   }
 
   /** Caps the cost, so that even the largest request can be sent when no other is in flight. */
@@ -323,9 +306,10 @@ export class Link {
         connection.close(new Error(why), last);
         return;
       }
-      this.#peerWithoutClaims = hasClaims(hello) ? undefined : { ...hello, ...(to !== undefined && { to }) };
-      const reason = this.#peerWithoutClaims && peerCheck?.withoutClaims?.refusal(this.#peerWithoutClaims);
-      if (reason !== undefined) throw new Error(reason);
+      if (peerCheck !== undefined && to !== undefined && !hasClaims(hello)) {
+        const { message, hint } = withoutClaims(hello);
+        throw new Error(`${message}. ${hint}`);
+      }
       connection.send(last);
     }
     // With a wrong MTU, each new connection would otherwise work until its first large message.

@@ -17,7 +17,7 @@ const TONES: Readonly<Record<NodeInCluster['state'], Tone>> = {
 };
 
 export function nodeTable(cluster: ClusterSummaryJson, action?: Column): View {
-  const { asked, nodes, controller, meta, disposable, features = [] } = cluster;
+  const { asked, nodes, controller, meta, disposable, format } = cluster;
   const columns: Record<string, Column> = {
     Node: ({ id }) => (id === asked ? `${id} (this node)` : id),
     State: stateOf,
@@ -33,8 +33,12 @@ export function nodeTable(cluster: ClusterSummaryJson, action?: Column): View {
   return [
     table(nodes, columns, 'No node has registered yet.', ({ id }) => id),
     disposable && note(`Disposable brokers: ${count(disposable.joined)} joined, ${count(disposable.removed)} removed.`),
-    features.length > 0 && note(`Features that every node needs: ${features.join(', ')}.`),
+    format && note(`Format: ${format.current}.${awaited(format)}`),
   ];
+}
+
+function awaited({ highest, waitsFor }: NonNullable<ClusterSummaryJson['format']>): string {
+  return waitsFor.length === 0 ? '' : ` It rises to ${highest} once these nodes are upgraded: ${waitsFor.join(', ')}.`;
 }
 
 function stateOf({ state, impaired, isDecommissioning }: NodeInCluster): View {

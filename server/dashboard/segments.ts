@@ -52,7 +52,7 @@ export function Segments({ topic, altered }: AlterProps): View {
     shard &&
       card(
         `Segments of shard ${shard.index}`,
-        shard.liveCount !== undefined && note(countsText(shard.liveCount, shard.segmentCount)),
+        note(countsText(shard.liveCount, shard.segmentCount)),
         segmentTable(shard, engines, layout.now),
         pager(page.skipSegments, SEGMENTS_PER_PAGE, shard.segmentCount, turnSegments),
       ),

@@ -106,7 +106,6 @@ function nextSteps({ next, segments }: TierJson, now: number): View {
         'waiting-move': `${size(bytes)} waiting to move to ${to}${now - at >= 1000 ? ` for ${duration(now - at)}` : ''}`,
         'waiting-delete': `${size(bytes)} waiting to be deleted`,
         held: `${size(bytes)} past retention, but still needed: see "Waiting for" in the segment list`,
-        uncompacted: `${size(bytes)} will move to ${to} once compacted`,
       }[kind];
       return h('div', { class: kind === 'move' || kind === 'delete' ? '' : 'warn' }, text);
     });

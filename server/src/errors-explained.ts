@@ -120,9 +120,13 @@ export const ERRORS: Explanations = {
     todo: 'Stop the other node, or give each node and each instance its own directory.',
   },
   FORMAT_TOO_NEW: {
+    means: 'The data has a higher format than this release knows. Nothing was changed.',
+    todo: 'Start the release that wrote it. To go back to this release, restore a snapshot that it took.',
+  },
+  NODE_OUTDATED: {
     means:
-      'The data was written by a newer version, or uses a feature that this release lacks. As a warning: another node was stopped, because its release lacks a feature that is in use.',
-    todo: 'Start the newer version. Older versions never modify data in a format they do not know. `robust-server rollback check RELEASE` on an upgraded node lists what blocks a rollback.',
+      'Another node has not started on this release. At startup: it is running, and too old for a rolling upgrade. As a warning: it is down and keeps the format from rising, or it was stopped because its release cannot run in the cluster.',
+    todo: 'At startup, stop all nodes and start them on this release. For a warning, start that node on this release, or remove it with `robust-server cluster remove`.',
   },
   QUEUE_NEEDS_AMQP: {
     means:

@@ -12,7 +12,6 @@ import {
   TOPIC_SETTINGS,
   type Unit,
 } from '@robustmq/core/config';
-import { FEATURES } from '@robustmq/core/internal';
 import { isPathSchema } from '@robustmq/core/internal/config';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '@robustmq/server';
 import { allErrors } from '../../server/src/features/registry.ts';
@@ -35,10 +34,6 @@ export async function pages(): Promise<readonly Page[]> {
     {
       path: 'docs/metrics-and-errors.md',
       text: fillSections('docs/metrics-and-errors.md', { metrics: metricsTable(), errors: errorsExplained() }),
-    },
-    {
-      path: 'docs/reference/operations/upgrading.md',
-      text: fillSections('docs/reference/operations/upgrading.md', { features: featuresTable() }),
     },
   ];
 }
@@ -201,16 +196,6 @@ function defaultOf({ default: value, unit }: Keywords): string {
 
 function isUnit(unit: unknown): unit is Unit {
   return unit === 'ms' || unit === 'bytes';
-}
-
-// ---- features
-
-function featuresTable(): string {
-  const rows = Object.entries(FEATURES).map(
-    ([name, { what, since, risk, toClear }]) => `| \`${name}\` | ${what} | \`${since}\` | ${risk} | ${toClear} |`,
-  );
-  const head = '| Feature | Covers | Since | Why an older node is refused | To stop using it |';
-  return `${head}\n| --- | --- | --- | --- | --- |\n${rows.join('\n')}\n`;
 }
 
 // ---- files

@@ -40,8 +40,6 @@ export const STORAGE: readonly string[] = ['core', 'meta', 'proto', 'engines/jou
 export const NODE: readonly string[] = [...STORAGE, 'bin', 'server', 'brokers/common', 'brokers/kafka', 'brokers/mqtt'];
 export const PRODUCT: readonly string[] = [...NODE, ...PACKAGES.suite, 'brokers', 'engines', 'tables', 'examples'];
 
-export const UPGRADE_SCRIPTS: readonly string[] = ['run', 'with-logins', 'with-features', 'with-readers'];
-
 export const SUITES_TEST = 'test/repository/suites.long.test.ts';
 
 const CRASH_CLUSTER = 'node test/faults/crash/cluster/run.ts';
@@ -91,8 +89,8 @@ export const SUITES: Readonly<Record<string, Part>> = {
     run: 'node test/faults/three-hosts/run.ts',
   },
   upgrade: {
-    what: 'a rolling upgrade from the last release, under load and with logins, loses nothing',
-    needs: ['commands kcat', 'release acb6e1c88', 'kafka-python'],
+    what: 'a rolling upgrade from the last release, under load, loses nothing, and that release then refuses the cluster',
+    needs: ['release acb6e1c88'],
     inputs: [
       ...PRODUCT,
       'test/packaging/upgrade',
@@ -100,10 +98,8 @@ export const SUITES: Readonly<Record<string, Part>> = {
       'brokers/kafka/test',
       'test/faults/chaos',
       'test/faults/crash',
-      'test/clients/kafka-clients',
-      'test/released',
     ],
-    run: `each() { for name in \${*:-${UPGRADE_SCRIPTS.join(' ')}}; do node test/packaging/upgrade/$name.ts || return; done; }; each`,
+    run: 'node test/packaging/upgrade/run.ts',
   },
   helm: {
     what: 'the Helm chart on a real Kubernetes control plane, with its pods run as processes; needs root',

@@ -1,7 +1,7 @@
 /** What CI and `npm run test:all` run. Steps start in this order. */
 import { referencePath } from '../../test/support/reference-files.ts';
 import { LONG_IN_CI, tooSlowForCi } from './long-in-ci.ts';
-import { LOCAL_ENGINES, NODE, PACKAGES, PRODUCT, STORAGE, SUITES_TEST, UPGRADE_SCRIPTS } from './parts.ts';
+import { LOCAL_ENGINES, NODE, PACKAGES, PRODUCT, STORAGE, SUITES_TEST } from './parts.ts';
 import { recorded } from './times.ts';
 
 export interface Step {
@@ -145,7 +145,7 @@ export const ALL: readonly Step[] = [
   { suite: 'sim', label: 'sim-mutants', flags: ['--mutants', '--from', '1'], minutes: 90 },
   { suite: 'tables-spark', minutes: 25 },
   { suite: 'table-readers', minutes: 40 },
-  ...UPGRADE_SCRIPTS.map((name) => ({ suite: 'upgrade', label: `upgrade-${name}`, flags: [name], minutes: 20 })),
+  { suite: 'upgrade', minutes: 20 },
   { suite: 'helm', minutes: 25 },
   { suite: 'three-hosts', minutes: 16 },
   { suite: 'crash-tiers', minutes: 10 },

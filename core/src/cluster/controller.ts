@@ -41,7 +41,7 @@ export interface ControllerOptions extends ScanOptions {
   readonly logger: Logger;
   readonly balancer: Balancer;
   readonly metrics: Metrics;
-  /** For nodes of earlier releases, whose heartbeats carry no timeout. */
+  /** For a node that has no heartbeat with a timeout yet. */
   readonly failureTimeoutMs?: number;
   /** Registers a listener for topics that are created or altered. */
   onTopicChanged(listener: (topicId: string) => void): void;

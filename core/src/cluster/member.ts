@@ -1,5 +1,5 @@
 import { hasRole } from '../broker/roles.ts';
-import { NODE_FEATURES } from '../membership/features.ts';
+import { ANNOUNCEMENT, FORMAT } from '../membership/format.ts';
 import {
   HEARTBEAT_INTERVAL_MS,
   HEARTBEATS,
@@ -31,6 +31,8 @@ export interface MemberOptions extends NodeHealthOptions, DisposalOptions, ScanO
   /** The program's version. */
   readonly version?: string | undefined;
   readonly commit?: string | undefined;
+  /** Meta's format. */
+  readonly format?: (() => number) | undefined;
   /** For a disposable broker: how long it may be down before it is removed. */
   readonly removeAfterMs?: number;
   /** The names of this node's engine instances. */
@@ -178,9 +180,16 @@ export class Member {
     const { traits, removeAfterMs } = this.#options;
     return {
       ...traits,
-      features: NODE_FEATURES,
+      ...ANNOUNCEMENT,
+      ...(this.#holdsFormatBack && { isStarting: true }),
       ...(traits?.isDisposable === true && removeAfterMs !== undefined && { removeAfterMs }),
     };
+  }
+
+  /** See {@link NodeRow.isStarting}. */
+  get #holdsFormatBack(): boolean {
+    const { isStarting, format } = this.#options;
+    return isStarting?.() === true && format !== undefined && format() < FORMAT;
   }
 
   #checkHealth(): void {
@@ -202,7 +211,7 @@ export class Member {
     if (this.#isReplaced) return;
     const { meta, random } = this.#options;
     const { key } = this.#guard;
-    const changed = this.#rowWithNewInstances();
+    const changed = this.#changedRow();
     const puts = [this.#nextHeartbeat(), ...(changed === undefined ? [] : [{ key, value: nodeCodec.encode(changed) }])];
     const result = await meta.commit({ id: random.uuid(), guards: [this.#guard], puts });
     if (result.ok) this.#onHeartbeatStored();
@@ -214,11 +223,13 @@ export class Member {
       await this.#register();
   }
 
-  /** The node's row in the same session, if its engine instances have changed since it was written. */
-  #rowWithNewInstances(): NodeRow | undefined {
+  /** The node's row in the same session, if its engine instances have changed or its start has ended. */
+  #changedRow(): NodeRow | undefined {
+    if (this.#row === undefined) return undefined;
+    const { isStarting = false, ...row } = this.#row;
     const instances = this.#options.instances();
-    if (this.#row === undefined || this.#row.instances?.join() === instances.join()) return undefined;
-    return { ...this.#row, instances };
+    if (row.instances?.join() === instances.join() && isStarting === this.#holdsFormatBack) return undefined;
+    return { ...row, instances, ...(this.#holdsFormatBack && { isStarting: true }) };
   }
 
   #nextHeartbeat(): { readonly key: string; readonly value: Uint8Array } {

@@ -23,7 +23,7 @@ export interface NodeInCluster extends NodeTraits {
   /** `draining`: the node still serves while its shards move to others. `removed`: it has left permanently. */
   readonly state: 'up' | 'draining' | 'down' | 'removed';
   readonly version?: string;
-  /** The full git commit of its program. Absent if that is unknown, as for nodes of version 0.1.0. */
+  /** The full git commit of its program. Absent if that is unknown. */
   readonly commit?: string;
   readonly listeners: ClusterNode['listeners'];
   /** The number of shards that it owns. */

@@ -12,7 +12,7 @@ export interface OwnerPeek {
 
 type PeerShard = Shard & { peek?(from: number): Promise<OwnerPeek> };
 
-/** Resolves to `undefined` if the call fails, as it does if the owner runs an earlier release. */
+/** Resolves to `undefined` if the call fails. */
 export async function peekAtOwner(shard: Shard, from = 0): Promise<OwnerPeek | undefined> {
   try {
     const owned: PeerShard = (shard instanceof RoutedShard ? shard.there : undefined) ?? shard;

@@ -29,13 +29,6 @@ export interface EngineContext<Config = unknown> {
    */
   registeredNodes?(): Promise<readonly RegisteredNode[]>;
   /**
-   * Whether every node of the cluster last ran a release with this feature, so that the engine may use a format that
-   * prevents a rollback. Only RobustMQ's releases define features.
-   * @throws META_UNAVAILABLE
-   * @deprecated
-   */
-  allNodesSupport?(feature: string): Promise<boolean>;
-  /**
    * An existing directory reserved for this instance. If the engine has its own directory setting, that takes
    * precedence.
    */

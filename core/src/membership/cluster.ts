@@ -91,8 +91,7 @@ function asRegistered(id: string, row: NodeRow, unconfirmed: readonly number[]):
 }
 
 function impairmentOf(row: NodeRow | undefined): Impairment | undefined {
-  if (row?.state !== 'up') return undefined;
-  return row.impaired ?? (row.unwritable === true ? 'disk' : undefined);
+  return row?.state === 'up' ? row.impaired : undefined;
 }
 
 /** Allows several nodes to use this Meta from now on. Existing segments belong to `founder`. Idempotent. */
@@ -382,7 +381,7 @@ export class Cluster {
 
   isDraining(node: number): boolean {
     const row = this.#nodes.get(String(node));
-    return row?.state === 'up' && (row.draining === true || row.unwritable === true);
+    return row?.state === 'up' && (row.draining === true || row.impaired !== undefined);
   }
 
   /** Updates a node's row. `change` receives the current row and returns the new one. */

@@ -7,7 +7,7 @@ import { META_LIMITS, type Meta, type MetaGuard, type MetaMutation } from '../me
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import type { Random } from '../runtime/world.ts';
-import { NODE_FEATURES } from './features.ts';
+import { ANNOUNCEMENT } from './format.ts';
 import { HEARTBEATS, NODES, type NodeRow, nodeCodec } from './rows.ts';
 
 /** Disposable brokers have their own range of ids, which leaves the small ones to nodes that set `node.id`. */
@@ -60,7 +60,7 @@ export async function skipDisposableIds(meta: Meta, random: Random, count: numbe
 
 /** The node row of a broker that has just been admitted. It lets the controller remove one that never starts. */
 export function admittedNodeRow(node: number): NonNullable<MetaMutation['puts']>[number] {
-  const row: NodeRow = { session: '', state: 'down', roles: ['broker'], isDisposable: true, features: NODE_FEATURES };
+  const row: NodeRow = { session: '', state: 'down', roles: ['broker'], isDisposable: true, ...ANNOUNCEMENT };
   return { key: `${NODES}${node}`, value: nodeCodec.encode(row) };
 }
 

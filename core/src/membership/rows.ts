@@ -4,7 +4,7 @@
  *     cluster                        there may be several nodes; without this row a single node owns everything
  *     cluster/disposable-ids         the counter for the ids of disposable brokers (disposable-rows.ts)
  *     cluster/engines/added          the engine instances that were added through the Admin API
- *     cluster/features               the features in use, which every node must have (used-features.ts)
+ *     cluster/format                 what may be stored; every node must know this format (format.ts)
  *     node/<id>                      a node and the addresses of its process
  *     beat/<id>                      the heartbeat, which increases while the process runs
  *     controller                     the node that assigns owners
@@ -16,6 +16,7 @@
 import type { ClusterNode } from '../adapter.ts';
 import type { Impairment, NodeTraits } from '../broker/roles.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
+import { announcedFormat } from './stored/format-1.ts';
 
 export interface ClusterRow {
   readonly id: string;
@@ -46,14 +47,11 @@ export interface NodeRow extends NodeTraits {
   readonly segmentsAtRisk?: number;
   /** The node has joined after another was removed, and has not taken over its replicas and its vote yet. */
   readonly restoring?: boolean;
-  /**
-   * On a removed node: the member that replaced it automatically, until an operator confirms that member's disk. It is
-   * stored here because earlier releases never rewrite the row of a removed node.
-   */
+  /** On a removed node: the member that replaced it automatically, until an operator confirms that member's disk. */
   readonly unconfirmedSuccessor?: number;
   /** Set if the node cannot serve, so that other nodes take its shards over. */
   readonly impaired?: Impairment;
-  /** Set together with `impaired`, for earlier releases. They set it for a full or broken disk. */
+  /** Set together with `impaired`, because nodes of format 1 read it to tell that a node takes no shards. */
   readonly unwritable?: boolean;
   /**
    * How often the node has crashed, was declared down or became impaired, since it last ran for an hour without any of
@@ -64,11 +62,13 @@ export interface NodeRow extends NodeTraits {
   readonly version?: string;
   /** The program's git commit, if it is known. */
   readonly commit?: string;
-  /** What its release supports. Earlier releases omit this. */
-  readonly features?: readonly string[];
+  /** The highest format that its release knows. A decoded row always has it. */
+  readonly format?: number;
+  /** Its start may still be refused, so the format does not rise yet. Set only while the format is lower than its own. */
+  readonly isStarting?: boolean;
   /** For a disposable broker: how long it may be down before it is removed. */
   readonly removeAfterMs?: number;
-  /** The names of its engine instances. Earlier releases omit this. */
+  /** The names of its engine instances. Absent until it has registered. */
   readonly instances?: readonly string[];
   /** The addresses at which clients reach it, keyed by the listener's setting. */
   readonly listeners?: ClusterNode['listeners'];
@@ -90,10 +90,12 @@ export const nodeCodec: RowCodec<NodeRow> = rowCodec('N', 1, (json) => {
   const { session, state } = json;
   if (typeof session !== 'string' || (state !== 'up' && state !== 'down' && state !== 'removed'))
     throw new Error('session or state is missing');
-  return { ...json, session, state };
+  // release 015ad3f6 sets only `unwritable`, for a full or broken disk
+  const impaired = json.unwritable === true && { impaired: 'disk' as const };
+  return { ...impaired, ...json, session, state, format: announcedFormat(json) };
 });
 
-/** The health that a node reports in each heartbeat. Earlier releases report none. */
+/** The health that a node reports in each heartbeat. */
 export interface HealthReport {
   /** How long the other nodes should wait for this node's next heartbeat. */
   readonly timeoutMs?: number;
@@ -106,9 +108,9 @@ export interface HealthReport {
 export interface TimeReport {
   /** The time of the node's system clock. */
   readonly at: number;
-  /** The time that the node trusts instead, if its clock has jumped. Earlier releases omit this. */
+  /** The time that the node trusts instead, if its clock has jumped. */
   readonly trustedAt?: number;
-  /** The clock has kept the time that the members last agreed on. Earlier releases omit this. */
+  /** The clock has kept the time that the members last agreed on. */
   readonly isSteady?: true;
 }
 
@@ -149,7 +151,7 @@ export interface OwnerRow {
   readonly node: number;
   /** Increases with every change of the row. */
   readonly epoch: number;
-  /** An operator chose this owner. Earlier releases ignore the field, and drop it when they write the row. */
+  /** An operator chose this owner. */
   readonly isManual?: true;
 }
 

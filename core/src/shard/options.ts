@@ -53,6 +53,8 @@ export interface StorageOptions {
   readonly maxNodes?: number;
   /** True until the rest of the node has started. Until then its heartbeat timeout is longer. */
   readonly isStarting?: () => boolean;
+  /** Meta's format, if nodes of other releases may use this Meta. By default it is the highest one. */
+  readonly format?: () => number;
   /** False while brokers start or stop. A kind of durable reader may then be missing, so retention waits. */
   readonly hasAllReaders?: () => boolean;
   /** The voting members of Meta, if the nodes store Meta themselves. */

@@ -3,13 +3,14 @@
 import { createHash } from 'node:crypto';
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import type { GapOutcomes } from '../batch/transactions/aborted.ts';
+import { FIRST_FORMAT, refuseHigherFormat } from '../membership/format.ts';
 import { RobustError, StorageError } from '../runtime/errors.ts';
 import type { Lowered } from '../settings/deletes-more.ts';
 import type { MirrorRow, Promoted } from '../topics/mirrored/state.ts';
 
 const MAGIC = 'robustmq snapshot';
-/** Only scheduled snapshots need version 2. */
-const VERSION = 2;
+/** Scheduled snapshots need version 2. Version 3 has `format`, which a reader must not ignore. */
+const VERSION = 3;
 const MANIFEST_HINT =
   'Restore the file from a backup, or use another snapshot and remove this one with `snapshot delete`';
 
@@ -38,6 +39,8 @@ export interface SnapshotManifest {
   readonly takenAt: number;
   /** The version of the server that took it. */
   readonly server: string;
+  /** The format of the cluster's data, if it is not the first. */
+  readonly format?: number;
   readonly topicCount: number;
   /** The size of all record batches. `newBytes` is what no earlier snapshot had stored. */
   readonly bytes: number;
@@ -138,7 +141,8 @@ export interface Chunk extends BlobRef {
 }
 
 export function encodeManifest(manifest: SnapshotManifest): Uint8Array {
-  const version = manifest.scheduled === undefined ? 1 : VERSION;
+  const withoutFormat = manifest.scheduled === undefined ? 1 : 2;
+  const version = manifest.format === undefined ? withoutFormat : VERSION;
   const line = `${JSON.stringify({ magic: MAGIC, version, ...manifest })}\n`;
   return Buffer.from(line + checksumLine(line));
 }
@@ -158,6 +162,7 @@ export function decodeManifest(bytes: Uint8Array, where: string): SnapshotManife
       hint: 'Use the newer build that took it',
     });
   const { magic: _, version: __, ...manifest } = parse<SnapshotManifest & Json>(line, MANIFEST_SHAPE, where);
+  refuseHigherFormat(manifest.format ?? FIRST_FORMAT, where);
   return manifest;
 }
 
@@ -214,6 +219,7 @@ const MANIFEST_SHAPE: Shape<SnapshotManifest> = {
   name: matches(SNAPSHOT_NAME),
   cluster: isText,
   server: isText,
+  format: optional(isCount),
   takenAt: (value) => isCount(value) && !Number.isNaN(new Date(value).getTime()),
   topicCount: isCount,
   bytes: isCount,

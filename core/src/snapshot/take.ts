@@ -6,8 +6,10 @@
  *
  * Until the manifest is written, the stored data belongs to no snapshot, and the next one can reuse it.
  */
+
 import type { SegmentInfo, Topic } from '../adapter.ts';
 import type { BlobStore } from '../engine.ts';
+import { FIRST_FORMAT, readFormat } from '../membership/format.ts';
 import type { Meta } from '../meta/port.ts';
 import { sleep } from '../runtime/async/sleep.ts';
 import { RobustError, StorageError } from '../runtime/errors.ts';
@@ -102,12 +104,14 @@ export async function takeSnapshot(options: TakeOptions): Promise<SnapshotManife
 
 export async function clusterFields(
   options: Pick<TakeOptions, 'meta' | 'cluster' | 'server' | 'addedEngines' | 'archives'>,
-): Promise<Pick<SnapshotManifest, 'cluster' | 'server'>> {
+): Promise<Pick<SnapshotManifest, 'cluster' | 'server' | 'format'>> {
   const { meta, cluster, server, addedEngines, archives } = options;
   const origin = await readOrigin(meta);
+  const format = await readFormat(meta);
   return {
     cluster,
     server,
+    ...(format > FIRST_FORMAT && { format }),
     ...(addedEngines && { addedEngines }),
     ...(archives && { archives }),
     ...(origin && { origin }),

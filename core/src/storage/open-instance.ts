@@ -9,7 +9,6 @@ import { hasMinimumDuration } from '../guard/minimum-duration.ts';
 import { isSupportedVersion } from '../guard/plugin/api-version.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import { founderOf, isRemoved, registeredNodes } from '../membership/cluster.ts';
-import { findNodeWithout } from '../membership/used-features.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { isStorageError, StorageError } from '../runtime/errors.ts';
 import { lockDirectory } from '../runtime/fs/directory-lock.ts';
@@ -62,7 +61,6 @@ export async function openInstance(
     node,
     isGone: options.isGone ?? ((other) => isRemoved(meta, other)),
     registeredNodes: options.registeredNodes ?? (() => registeredNodes(meta)),
-    allNodesSupport: async (feature) => (await findNodeWithout(meta, feature)) === undefined,
     usage: options.usage ?? (() => {}),
     lock: options.lock ?? lockDirectory,
     logger: logger.child({ engine: instance }),

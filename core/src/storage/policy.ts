@@ -1,7 +1,5 @@
 import type { SharedPolicy } from '../cluster/shared-policy.ts';
 import { checkEnginesEverywhere } from '../membership/engines-everywhere.ts';
-import { featuresOfSettings } from '../membership/features.ts';
-import { requireFeature } from '../membership/used-features.ts';
 import { policyFor, type TopicPolicy } from '../settings/policy.ts';
 import { settingsOfPolicy } from '../settings/settings.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
@@ -50,8 +48,6 @@ export class StoragePolicy {
     checkPolicy(policy, this.#environment);
     for (const [, settings] of settingsOfPolicy(policy)) checkEnginesEverywhere(settings, this.#environment.cluster);
     if (protectData) this.#refuseRiskyPolicy(await this.#table.currentRows(), policy);
-    for (const feature of settingsOfPolicy(policy).flatMap(([, settings]) => featuresOfSettings(settings)))
-      await requireFeature(this.#environment, feature);
     if (shared === undefined) this.apply(policy);
     else await shared.set(policy);
   }

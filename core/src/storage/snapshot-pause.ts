@@ -47,7 +47,7 @@ export interface ShardEnd {
   readonly epoch: number;
   /** @internal The first offset of the oldest open transaction, if any. */
   readonly openFrom?: number | undefined;
-  /** @internal Changes when a segment is sealed, replaced or listed. Absent up to release 0.1.1. */
+  /** @internal Changes when a segment is sealed, replaced or listed. */
   readonly chain?: string;
   /** @internal */
   readonly trims?: HeadRow['trims'];

@@ -39,8 +39,7 @@ import type { LeaseContext } from '../guard/lease/store-leases.ts';
 import { Cluster } from '../membership/cluster.ts';
 import { nodesLacking } from '../membership/engines-everywhere.ts';
 import { notOwner } from '../membership/errors.ts';
-import { isFeature } from '../membership/features.ts';
-import { findNodeWithout, requireFeature } from '../membership/used-features.ts';
+import { FORMAT } from '../membership/format.ts';
 import { Mirrors } from '../mirror/mirrors.ts';
 import { Pace } from '../runtime/async/pace.ts';
 import { sleep } from '../runtime/async/sleep.ts';
@@ -138,6 +137,7 @@ class NodeStorage implements InternalStorage {
   readonly #background: Background;
   readonly #cluster: StorageCluster;
   readonly #policies: StoragePolicy;
+  readonly #format: () => number;
   #isStarted = false;
   #draining = false;
   #scanTimer: Timer | undefined;
@@ -145,6 +145,7 @@ class NodeStorage implements InternalStorage {
   constructor(options: StorageOptions & LeaseContext, cluster: Cluster | undefined) {
     const clock = options.clock instanceof ClusterClock ? options.clock : new ClusterClock(options.clock);
     this.#pause = new SnapshotPause(options.clock);
+    this.#format = options.format ?? (() => FORMAT);
     this.#environment = shardEnvironment(options, {
       clock,
       cluster,
@@ -571,14 +572,8 @@ class NodeStorage implements InternalStorage {
     return this.#cluster.isIsolated();
   }
 
-  async findNodeWithout(feature: string): Promise<number | undefined> {
-    const { cluster, meta } = this.#environment;
-    return cluster && (await findNodeWithout(meta, feature));
-  }
-
-  async requireFeature(feature: string, options?: { readonly validateOnly?: boolean }): Promise<void> {
-    if (!isFeature(feature)) throw new StorageError('INVALID_ARGUMENT', `this release has no feature ${feature}`);
-    await requireFeature(this.#environment, feature, options);
+  hasFormat(format: number): boolean {
+    return this.#format() >= format;
   }
 
   announce(listeners: readonly Listener[], mappedTopics?: ReadonlyMap<string, number>): Promise<void> {

@@ -1,11 +1,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { AlterTopicOptions, CreateTopicOptions, Topic, TopicOverrides } from '../adapter.ts';
-import { ALL_INTERNAL_TOPICS, type InternalTopic, isHeldTopic, PRESENCE_TOPIC } from '../broker/internal-names.ts';
+import { ALL_INTERNAL_TOPICS, type InternalTopic, isHeldTopic } from '../broker/internal-names.ts';
 import { liveKey } from '../chain/chain.ts';
 import { checkEnginesEverywhere, nodesLacking } from '../membership/engines-everywhere.ts';
-import { featuresOfSettings } from '../membership/features.ts';
 import { refuseLocalTopic } from '../membership/local-topics.ts';
-import { requireFeature } from '../membership/used-features.ts';
 import { isStorageError, messageWithHint, StorageError } from '../runtime/errors.ts';
 import { deletesMore } from '../settings/deletes-more.ts';
 import {
@@ -153,12 +151,7 @@ export class TopicChanges {
       overrides,
       ...(mirror && { mirror }),
     };
-    if (mirror !== undefined) {
-      this.#checkMirror(row);
-      await requireFeature(this.#environment, 'mirrors');
-    }
-    if (name === PRESENCE_TOPIC) await requireFeature(this.#environment, 'mqtt-presence');
-    for (const feature of featuresOfSettings(overrides)) await requireFeature(this.#environment, feature, options);
+    if (mirror !== undefined) this.#checkMirror(row);
     if (options.validateOnly) return topicOf(row, this.#table.policy);
     for (const owner of this.#environment.holds.owners()) await owner.beforeCreate(name);
     const result = await this.#environment.meta.commit({
@@ -238,7 +231,6 @@ export class TopicChanges {
       throw new StorageError('WEAKER_DURABILITY', weaker, {
         hint: 'Pass --allow-weaker-durability if this is intended',
       });
-    for (const feature of featuresOfSettings(changes)) await requireFeature(this.#environment, feature, options);
     await options.review?.(known.topic, changed);
     if (options.validateOnly) return changed;
     const takes = deletesMore(known.topic, changed);

@@ -4,7 +4,7 @@ import { copyOf, openWorld, STORE_KINDS } from './world.ts';
 
 const SEEDS = Array.from({ length: cases(80) }, (_, at) => seed + at);
 
-describe.each([...Object.keys(STORE_KINDS), 'with an expiry rule', 'shared with release 0.1.2'])('%s', (kind) => {
+describe.each([...Object.keys(STORE_KINDS), 'with an expiry rule'])('%s', (kind) => {
   test.each(SEEDS)('only production changes the store, through restarts, moves and copies (seed %i)', (one) =>
     simulate(one, kind),
   );
@@ -35,16 +35,14 @@ async function simulate(seed, storeKind, dropped) {
   store.before = (kind, name) => (kind === 'put' && name.startsWith(dropped) ? 'dropped' : undefined);
   const pick = (all) => all[Math.floor(random.next() * all.length)];
   const nodes = [];
-  const isMixed = storeKind === 'shared with release 0.1.2';
   const change = async (node) => expect(await node.change(), 'production').toBe('done');
   const boot = async (at) => {
-    const hasOlderNode = async () => isMixed;
     const known = pick([nodes[at], undefined]) ?? { node: at + 1 };
-    nodes[at] = await start(meta, { ...known, isOld: isMixed && pick([true, false]), hasOlderNode });
+    nodes[at] = await start(meta, known);
     await nodes[at].change(0);
   };
-  const tryCopy = async (copy, mayBeOld = storeKind === 'ordinary' || isMixed) => {
-    const process = await start(copy, { node: pick(nodes).node, isOld: mayBeOld && pick([true, false]) });
+  const tryCopy = async (copy) => {
+    const process = await start(copy, { node: pick(nodes).node });
     expect(await process.change(), 'a copy').toBe('INSTANCE_CHANGED');
     await process.stop();
   };
@@ -68,8 +66,7 @@ async function simulate(seed, storeKind, dropped) {
       await clock.advance(12_000);
       const ends = nodes.map(() => pick(['stop', 'kill']));
       for (const [at, node] of nodes.entries()) await node[ends[at]]();
-      // without such a node, the old release learns only of starts and stops
-      await tryCopy(pick(copies), isMixed || (storeKind === 'ordinary' && ends.includes('stop')));
+      await tryCopy(pick(copies));
       copies.push(await copyOf(meta));
       for (const at of nodes.keys()) await boot(at);
       for (const node of nodes) await change(node);

@@ -1,7 +1,6 @@
 import { StorageError, silentLogger, sleep } from '@robustmq/core';
 import { StoreLeases } from '@robustmq/core/internal';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
-import { StoreLeases as OldLeases } from './release-0.1.2/store-leases.ts';
 
 const hang = () => new Promise(() => {});
 
@@ -19,7 +18,7 @@ export function openWorld(seed = 1, latencyMs = 0, refuses = STORE_KINDS.ordinar
   const store = { values: new Map(), gets: 0, puts: 0, deletes: 0, before: (_kind, _name) => undefined };
   const versions = new Map();
 
-  async function start(meta, { node = 1, place = random.uuid(), takeOverBefore, isOld = false, hasOlderNode } = {}) {
+  async function start(meta, { node = 1, place = random.uuid(), takeOverBefore } = {}) {
     let isKilled = false;
     const request = async (kind, name, apply) => {
       if (latencyMs > 0) await sleep({ clock }, random.next() * latencyMs);
@@ -37,13 +36,12 @@ export function openWorld(seed = 1, latencyMs = 0, refuses = STORE_KINDS.ordinar
       watch: (options) => meta.watch(options),
       commit: (mutation) => (isKilled ? hang() : meta.commit(mutation)),
     };
-    const leases = new (isOld ? OldLeases : StoreLeases)({
+    const leases = new StoreLeases({
       meta: own,
       node,
       place,
       host: 'one',
       takeOverBefore,
-      hasOlderNode,
       clock,
       random,
       logger: silentLogger,

@@ -1,6 +1,7 @@
 import { StorageError } from '@robustmq/core';
 import { runningOwner } from '@robustmq/core/internal';
 import { expect, test } from 'vitest';
+import { leaseCodec, NEW_LEASE } from '../../src/guard/lease/generation.ts';
 import { copyOf, openWorld, STORE_KINDS } from './world.ts';
 
 const REFUSED = 'INSTANCE_CHANGED';
@@ -29,47 +30,46 @@ test('twelve nodes start at the same moment on a write-once store', async () => 
   expect(nodes.flatMap(({ leases }) => leases.warnings())).toEqual([]);
 });
 
-test('the upgrade revives a write-once store that release 0.1.2 could not use after a restart', async () => {
+test('a write-once store that has only the plain names is used again, and refuses a backup', async () => {
   const world = openWorld(1, 0, STORE_KINDS['write-once']);
-  const old = await world.start(world.meta, { isOld: true });
-  await work(world, [old], 3);
-  await old.stop();
-  const again = await world.start(world.meta, { ...old, isOld: true });
-  expect(await again.change()).toBe('STORE_DENIED');
-  await again.stop();
-  expect(await (await world.start(world.meta, old)).change(0)).toBe('done');
+  const backup = await copyOf(world.meta);
+  const generation = { number: 1, token: 'a', at: 0, by: 'node 1 on one', pollMs: 10_000, isReleased: true };
+  world.store.values.set('generation', Buffer.from(JSON.stringify(generation))).set('claim', Buffer.from('b'));
+  const row = { ...NEW_LEASE, number: 1, tokens: ['a'], holders: [{ node: 1, place: 'here', state: 'stopped' }] };
+  await world.meta.commit({ id: 'a', puts: [{ key: 'cluster/stores/store', value: leaseCodec.encode(row) }] });
+  expect(await (await world.start(backup)).change()).toBe(REFUSED);
+  expect(await (await world.start(world.meta)).change(0)).toBe('done');
 });
 
-test.each([false, true])('a takeover shuts out the original of the other release (old: %s)', async (isOld) => {
+test('a takeover shuts out the original', async () => {
   const world = openWorld();
-  const owner = await world.start(world.meta, { isOld });
+  const owner = await world.start(world.meta);
   await work(world, [owner], 1);
   const backup = await copyOf(world.meta);
   await work(world, [owner], 30);
   await owner.stop();
-  const taker = await world.start(backup, { isOld: !isOld, takeOverBefore: world.clock.wall() + 1 });
+  const taker = await world.start(backup, { takeOverBefore: world.clock.wall() + 1 });
   expect(await taker.change()).toBe('done');
-  expect(await (await world.start(world.meta, { ...owner, isOld })).change()).toBe(REFUSED);
+  expect(await (await world.start(world.meta, owner)).change()).toBe(REFUSED);
 });
 
-test.each([
-  ['ordinary', false],
-  ['ordinary', true],
-  ['write-once', false],
-])('a process without Meta finds the running owner of a store that is %s (old: %s)', async (kind, isOld) => {
-  const world = openWorld(1, 0, STORE_KINDS[kind]);
-  const owner = await world.start(world.meta, { isOld });
-  await work(world, [owner], 30);
-  await world.clock.advance(60_000);
-  const ask = async () => {
-    const answer = runningOwner((await world.start(world.meta)).store, world);
-    expect(await world.outcome(answer)).toBe('done');
-    return await answer;
-  };
-  expect(await ask()).toBe('node 1 on one');
-  owner.kill();
-  expect(await ask()).toBeUndefined();
-});
+test.each(['ordinary', 'write-once'])(
+  'a process without Meta finds the running owner of a store that is %s',
+  async (kind) => {
+    const world = openWorld(1, 0, STORE_KINDS[kind]);
+    const owner = await world.start(world.meta);
+    await work(world, [owner], 30);
+    await world.clock.advance(60_000);
+    const ask = async () => {
+      const answer = runningOwner((await world.start(world.meta)).store, world);
+      expect(await world.outcome(answer)).toBe('done');
+      return await answer;
+    };
+    expect(await ask()).toBe('node 1 on one');
+    owner.kill();
+    expect(await ask()).toBeUndefined();
+  },
+);
 
 test('an owner that was paused before a write does not return after the store was taken', async () => {
   const world = openWorld(1, 0, STORE_KINDS['limited to three versions']);

@@ -1,5 +1,5 @@
 import { restoreArchive, systemClock, systemRandom } from '@robustmq/core';
-import { holdAnnotations, readUsedFeatures, TABLE_HOLD } from '@robustmq/core/internal';
+import { holdAnnotations, TABLE_HOLD } from '@robustmq/core/internal';
 import { expect, onTestFinished, test } from 'vitest';
 import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { ShelfWorld } from '../archive/shelf-world.ts';
@@ -19,8 +19,7 @@ async function copySegments(shard, batches) {
 }
 
 test('nothing but a copy changes a mirror', async () => {
-  const { shard, storage, meta } = await openWorld();
-  expect(JSON.stringify(await readUsedFeatures(meta))).toContain('mirrors');
+  const { shard, storage } = await openWorld();
   await shard.copy([at(0, 'a', { txn: 1 })], { from: 0 });
   await storage.alterTopic('t', { mirror: null, annotations: { 'robust.mirror': null } });
   await expect(shard.append([at(0, 'x')])).rejects.toThrow('topic t is a read-only mirror of the source old');

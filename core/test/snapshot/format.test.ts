@@ -33,10 +33,17 @@ function decodeOutcome(bytes: Uint8Array): string {
 const lineWith = (overrides: object): string =>
   JSON.stringify({ magic: 'robustmq snapshot', version: 1, ...MANIFEST, ...overrides });
 
+test('a manifest with a format has version 3, and a higher format is rejected', () => {
+  const bytes = encodeManifest({ ...MANIFEST, format: 2 });
+  expect(Buffer.from(bytes)).toEqual(withChecksum(lineWith({ version: 3, format: 2 })));
+  expect(decodeManifest(bytes, 'here').format).toBe(2);
+  expect(decodeOutcome(encodeManifest({ ...MANIFEST, format: 3 }))).toBe('FORMAT_TOO_NEW');
+});
+
 test('a manifest has the documented format; a newer version or a file name that is not a hash is rejected', () => {
   expect(Buffer.from(encodeManifest(MANIFEST))).toEqual(withChecksum(lineWith({})));
   expect(decodeManifest(withChecksum(lineWith({})), 'here')).toEqual(MANIFEST);
-  expect(decodeOutcome(withChecksum(lineWith({ version: 3, topics: 'otherwise' })))).toBe('FORMAT_TOO_NEW');
+  expect(decodeOutcome(withChecksum(lineWith({ version: 4, topics: 'otherwise' })))).toBe('FORMAT_TOO_NEW');
   expect(decodeOutcome(withChecksum(lineWith({ rows: [{ ...page, sha256: '../other' }] })))).toBe('SNAPSHOT_DAMAGED');
 });
 

@@ -32,7 +32,8 @@ export function metaHandlers({ member, admit, feed, clock }: HandlerOptions): Ha
   };
   return {
     Join: ({ id, ...request }) => join({ ...request, ...(id > 0 && { id }) }),
-    JoinDisposable: ({ disk }) => join({ disk, address: '', roles: ['broker'], isDisposable: true }),
+    JoinDisposable: ({ disk, format, features }) =>
+      join({ disk, format, features, address: '', roles: ['broker'], isDisposable: true }),
     BeginSession: async ({ session }, caller) => {
       checkSession(session, caller);
       for (; ; await sleep({ clock }, BEGIN_RETRY_MS)) {

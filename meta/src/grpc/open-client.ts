@@ -1,12 +1,11 @@
 import { NODE_ROLES, RobustError, sleep, systemClock, systemRandom } from '@robustmq/core';
-import { isSendingHeartbeats } from '@robustmq/core/internal';
+import { ANNOUNCEMENT, isSendingHeartbeats } from '@robustmq/core/internal';
 import type { LevelMeta } from '../level-meta.ts';
 import type { MetaMember } from '../meta-member.ts';
 import { joinWith, parseAddress, refuseOtherId, retryUntilReady, seedsOf, usesAddrs } from '../raft/begin.ts';
 import { discover } from '../raft/discover.ts';
 import { removeMember } from '../raft/join.ts';
 import { type ClientIdentity, MemberDirectory, readToken } from '../raft/member-directory.ts';
-import { MEMBER_PREFIX, memberCodec } from '../raft/member-rows.ts';
 import type { RaftMetaOptions } from '../raft/options.ts';
 import { Failover, RETRY_MS } from './failover.ts';
 import { duplicateNodeError } from './handlers.ts';
@@ -42,11 +41,11 @@ export async function openClient(options: RaftMetaOptions): Promise<LevelMeta & 
     options.renewable?.((now) => members.useTls(now));
     options.opening?.(meta);
     await retryUntilReady(options, async () => {
-      await refuseForeignDirectory(meta, id, disk).catch((error: unknown) => {
+      await meta.get('').catch((error: unknown) => {
         throw members.foreignRefusal ?? error;
       });
       // this returns once the member's node has started, which must happen first after a recovery
-      await members.call('Join', { id, disk, address: '', roles });
+      await members.call('Join', { id, disk, address: '', roles, ...ANNOUNCEMENT });
       if (await isSendingHeartbeats(meta, id, clock)) throw duplicateNodeError(id);
       await members.call('BeginSession', { session });
     });
@@ -99,13 +98,4 @@ async function requestAdmission(directory: MemberDirectory, options: RaftMetaOpt
     });
   logger.info({ id: found.admission.id }, 'this node has joined the cluster');
   return { ...found.admission, disk: found.disk, token: found.token };
-}
-
-/** A member of c070b21f does not check this itself. */
-async function refuseForeignDirectory(meta: RemoteMeta, id: number, disk: string): Promise<void> {
-  const found = await meta.get(`${MEMBER_PREFIX}${id}`);
-  if (found !== undefined && memberCodec.decode(found.value, found.key).disk === disk) return;
-  throw new RobustError('DATA_FOREIGN', `this data directory belongs to node ${id} of another cluster`, {
-    hint: 'Use an empty data directory to join this cluster, or omit --join to stay in the other one',
-  });
 }

@@ -140,7 +140,7 @@ export class RemoteMeta implements Meta {
     const { first, most } = POLL_TIMEOUT_MS;
     const timeoutMs = Math.round(Math.min(most, Math.max(first, this.#silentMs / 2)));
     const { changes, skippedTo, status } = await channel.call('Watch', { after: this.#revision }, timeoutMs);
-    // this member may be partitioned, or run c070b21f on the volume of another cluster
+    // this member may be partitioned
     if (status.leader === 0) throw new StorageError('META_UNAVAILABLE', 'it has no leader');
     if (skippedTo > this.#revision) this.#hub.skipTo(skippedTo);
     for (const change of changes) this.#hub.publish(change.revision, eventsOf(change));

@@ -26,7 +26,14 @@ interface Calls {
     { nonce: string; proof: string; version: number },
   ];
   Join: [
-    { disk: string; address: string; id: number; roles: readonly NodeRole[]; features?: readonly string[] },
+    {
+      disk: string;
+      address: string;
+      id: number;
+      roles: readonly NodeRole[];
+      features: readonly string[];
+      format: number;
+    },
     { id: number; seeds: readonly { id: number; address: string }[] },
   ];
   JoinDisposable: Calls['Join'];

@@ -10,8 +10,8 @@ export interface Greeting {
   readonly address: string;
   /** Where the sender has found other members. */
   readonly others: readonly string[];
-  /** The handshake has checked the sender. Commit c070b21f and earlier ones omit this. */
-  readonly hasClaims?: boolean;
+  /** The handshake has checked the sender. */
+  readonly hasClaims: boolean;
 }
 
 export interface AddressBookOptions {

@@ -20,7 +20,8 @@ export async function joinWith(
   const { random = systemRandom, logger } = options;
   const { address } = how;
   const others = seedsOf(options).filter((seed) => seed !== how.at && seed !== address);
-  const members = [how.at, ...others].map((where) => ({ where, at: parseAddress(where) }));
+  const members = [how.at, ...others];
+  for (const member of members) parseAddress(member);
   const token = await readToken(how.tokenFile);
   await directory.refuseOwnData();
   const disk = await directory.disk(random);

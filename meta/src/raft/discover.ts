@@ -3,8 +3,7 @@ import { dirname } from 'node:path';
 import { MessageChannel } from 'node:worker_threads';
 import { isStorageError, RobustError, silentLogger, sleep, systemClock, systemRandom } from '@robustmq/core';
 import { NodeLinks } from '@robustmq/proto';
-import { Channel } from '../grpc/channel.ts';
-import { joinRequestOf, parseAddress } from './begin.ts';
+import { joinRequestOf } from './begin.ts';
 import { type Candidate, type Decision, Founding } from './founding.ts';
 import { INQUIRE, inquire } from './inquiry.ts';
 import type { Admission } from './join.ts';
@@ -109,11 +108,9 @@ class Search {
   }
 
   async #round(): Promise<Decision> {
-    const { clock, random, signal } = this.#options;
-    const connect = (address: string): Channel =>
-      new Channel(address, { token: this.#token, node: 0, tls: this.#tls, clock, random });
+    const { clock, signal } = this.#options;
     const answers = await Promise.all(
-      this.#self.addrs.map((address) => inquire(address, { links: this.#links, signal, connect })),
+      this.#self.addrs.map((address) => inquire(address, { links: this.#links, signal })),
     );
     signal?.throwIfAborted();
     return this.#founding.decide(answers, clock.monotonic());
@@ -125,7 +122,6 @@ class Search {
     const tls = this.#tls;
     try {
       return await requestJoin(joinRequestOf(this.#self, this.#options), {
-        at: parseAddress(where),
         where,
         token: this.#token,
         listen: undefined,

@@ -7,13 +7,8 @@ import {
   disposableIdsCodec,
   LAST_DISPOSABLE_ID,
 } from '@robustmq/core/internal';
-import { MEMBER_PREFIX, type MemberRow, memberCodec, PLACEHOLDER_DISK } from './member-rows.ts';
-
-/**
- * A member row that reserves the counter's next id. An older release knows no counter, and gives a node the highest id
- * of a member row plus one. This row keeps it from reusing an id after a rollback.
- */
-const PLACEHOLDER: MemberRow = { address: '', disk: PLACEHOLDER_DISK, isRemoved: true, isDisposable: true };
+import { isPlaceholder } from '../stored/placeholder.ts';
+import { MEMBER_PREFIX, type MemberRow, memberCodec } from './member-rows.ts';
 
 /** The id for a new disposable broker and the change that admits it, or `undefined` if the ids are used up. */
 export function nextDisposable(
@@ -21,28 +16,18 @@ export function nextDisposable(
   members: ReadonlyMap<number, MemberRow & { readonly revision: number }>,
   { next, joined, guard }: DisposableIds & { readonly guard: MetaGuard },
 ): { readonly id: number; readonly change: Omit<MetaMutation, 'id'> } | undefined {
-  const placeholders = [...members].flatMap(([id, row]) => (row.disk === PLACEHOLDER.disk ? id : []));
-  const freeFrom = (first: number): number => {
-    let free = first;
-    while (members.has(free) && !placeholders.includes(free)) free++;
-    return free;
-  };
-  const id = freeFrom(next);
-  const following = freeFrom(id + 1);
+  const placeholders = [...members].flatMap(([id, row]) => (isPlaceholder(row) ? id : []));
+  let id = next;
+  while (members.has(id) && !placeholders.includes(id)) id++;
   if (id > LAST_DISPOSABLE_ID) return undefined;
-  const guardOf = (node: number): MetaGuard => ({
-    key: `${MEMBER_PREFIX}${node}`,
-    revision: members.get(node)?.revision ?? 0,
-  });
   const change = {
-    guards: [guard, guardOf(id), guardOf(following)],
+    guards: [guard, { key: `${MEMBER_PREFIX}${id}`, revision: members.get(id)?.revision ?? 0 }],
     puts: [
       { key: `${MEMBER_PREFIX}${id}`, value: memberCodec.encode({ address: '', disk, isDisposable: true }) },
-      { key: `${MEMBER_PREFIX}${following}`, value: memberCodec.encode(PLACEHOLDER) },
-      { key: DISPOSABLE_IDS_KEY, value: disposableIdsCodec.encode({ next: following, joined: joined + 1 }) },
+      { key: DISPOSABLE_IDS_KEY, value: disposableIdsCodec.encode({ next: id + 1, joined: joined + 1 }) },
       admittedNodeRow(id),
     ],
-    deletes: placeholders.filter((old) => old !== id && old !== following).map((old) => `${MEMBER_PREFIX}${old}`),
+    deletes: placeholders.filter((other) => other !== id).map((other) => `${MEMBER_PREFIX}${other}`),
   };
   return { id, change };
 }
@@ -52,11 +37,3 @@ export const IDS_USED_UP: ErrorJson = {
   message: `the cluster has assigned all ids for disposable brokers, up to ${LAST_DISPOSABLE_ID}`,
   hint: 'Start brokers without node.disposable, or restore a snapshot into a new cluster',
 };
-
-export function disposablesUnsupported(message: string): ErrorJson {
-  return {
-    code: 'ROLES_INVALID',
-    message,
-    hint: 'Upgrade all nodes first, and remove those that will not return. Or leave out node.disposable',
-  };
-}

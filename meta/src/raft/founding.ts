@@ -22,9 +22,9 @@ export interface MemberAnswer {
   readonly hasLeader: boolean;
   /** Whether the cluster admits nodes that are not in the list. See {@link isEstablished}. */
   readonly isEstablished: boolean;
-  /** Whether it replaces a member whose address a joining node has. Earlier releases would keep both. */
+  /** Set while the member is open. A node of format 1 asks to replace its former self only if it is. */
   readonly canReplace?: boolean;
-  /** The directories that were replaced automatically. Releases that omit this do not limit replacements either. */
+  /** The directories that were replaced automatically. Absent while the member is not open. */
   readonly replaced?: readonly { readonly address: string; readonly disk: string }[];
   readonly members: readonly { readonly id: number; readonly address: string; readonly disk: string }[];
 }
@@ -110,13 +110,7 @@ export class Founding {
     );
     const majority = members.find((one) => 2 * members.filter((other) => shareDisk(one, other)).length > addrs.length);
     const eligible = members.filter((one) => !areStrangers(one, majority));
-    const [newest] = eligible.sort(
-      (a, b) =>
-        Number(b.hasLeader) - Number(a.hasLeader) ||
-        Number(b.canReplace === true) - Number(a.canReplace === true) ||
-        Number(b.replaced !== undefined) - Number(a.replaced !== undefined) ||
-        b.commit - a.commit,
-    );
+    const [newest] = eligible.sort((a, b) => Number(b.hasLeader) - Number(a.hasLeader) || b.commit - a.commit);
     if (hasOwnData && newest !== undefined) return { kind: 'refuse', reason: `a cluster exists at ${newest.at}` };
     if (hasOwnData && position !== 0 && answers[0]?.kind === 'candidate')
       return { kind: 'refuse', reason: 'it is not first in meta.addrs' };
@@ -170,7 +164,7 @@ export class Founding {
         `the cluster at ${at} has no leader. Start most of its members. If their disks are lost, see \`robust-server cluster recover --help\`. If that node has a volume of an earlier installation, give it an empty one`,
       );
     const former = members.find((member) => member.disk !== disk && [address, listedAs].includes(member.address));
-    const obstacle = former && this.#whyCannotReplace(former, cluster);
+    const obstacle = former && this.#whyCannotReplace(former);
     if (former !== undefined && obstacle !== undefined)
       return wait(describeFormer(former.id, former.address, obstacle));
     if (listedAs === undefined && !cluster.isEstablished)
@@ -179,11 +173,11 @@ export class Founding {
   }
 
   /** Without such a reason the node asks to join, and the member checks that no records would be lost. */
-  #whyCannotReplace(former: MemberAnswer['members'][number], { canReplace }: MemberAnswer): string | undefined {
+  #whyCannotReplace(former: MemberAnswer['members'][number]): string | undefined {
     const { address, nodeId } = this.#self;
     if (nodeId === former.id) return `node.id is ${nodeId}, and a new directory needs a new id. Unset node.id`;
     if (address !== former.address) return `this node advertises another address, ${address}`;
-    return canReplace === true ? undefined : 'the members run an older release';
+    return undefined;
   }
 }
 

@@ -19,7 +19,6 @@ import {
 import type { DatedMarker } from '@robustmq/core/internal';
 import { type Address, NodeLinks } from '@robustmq/proto';
 import { ChangeFeed } from '../grpc/change-feed.ts';
-import { Channel } from '../grpc/channel.ts';
 import { duplicateNodeError, metaHandlers } from '../grpc/handlers.ts';
 import { GrpcServer } from '../grpc/server.ts';
 import { type RefusedPeer, RefusedPeers } from '../refused-peers.ts';
@@ -36,11 +35,9 @@ import type { MemberLog } from './member-log.ts';
 import { addressOf } from './member-rows.ts';
 import type { MemberStatus } from './member-status.ts';
 import { isOlderLog, olderLog, permanentFailure } from './older-log.ts';
-import { OlderPeers } from './older-peers.ts';
 import { COPY, fromJson, GREET, greet, isListeningAt, REPORT, ROWS, requestReport, toJson, WHO } from './peer-calls.ts';
 import { isDuplicateRefusal, peerCheck, refuseForeignClient } from './peer-check.ts';
 import { PeerProgress } from './peer-progress.ts';
-import { probeMember } from './probe-member.ts';
 import { MemberService } from './service.ts';
 
 const POLL_INTERVAL_MS = 500;
@@ -89,11 +86,8 @@ export class MemberHost {
   readonly #service: MemberService;
   readonly #links: NodeLinks;
   readonly #addresses: AddressBook;
-  readonly #olderPeers: OlderPeers;
   readonly #refused: RefusedPeers;
   #reportedRefusals: readonly RefusedPeer[] = [];
-  readonly #token: string;
-  #tls: SecureContextOptions | undefined;
   #marker: DatedMarker | undefined;
   readonly #feed: ChangeFeed;
   readonly #grpc: GrpcServer;
@@ -124,27 +118,16 @@ export class MemberHost {
     const { address, seeds = [], session, port, tls, clock, random, logger } = options;
     this.#options = options;
     this.#identity = identity;
-    this.#token = token;
-    this.#tls = tls;
     this.#addresses = new AddressBook({
       id: identity.id,
       address,
       seeds,
       clock,
       stored: (id) => this.#member?.addressOf(id) ?? this.#peers[id] ?? identity.seeds[id],
-      greet: async (at, greeting) => this.#checkGreeting(await greet(this.#links, at, greeting)),
+      greet: async (at, greeting) => checked(await greet(this.#links, at, greeting)),
     });
     this.#refused = new RefusedPeers(clock);
     const refused = (node: number, why: string): void => this.#refused.add(node, why);
-    this.#olderPeers = new OlderPeers({
-      own: { ...identity, address },
-      member: () => this.#member,
-      addressOf: (id) => this.#addresses.addressOf(id),
-      addresses: () => [...seeds, ...Object.values(this.#peers)],
-      probe: (at) => probeMember(at, { token, tls: this.#tls, clock, random }),
-      refused,
-      clock,
-    });
     this.#service = new MemberService(port, () => this.#member);
     const self = { cluster: nameOfCluster(token), node: identity.id, session, secret: token };
     this.#feed = new ChangeFeed(clock);
@@ -160,11 +143,7 @@ export class MemberHost {
       maxRedialMs: REDIAL_MS,
       lost: (id) => this.#member?.peerDisconnected(id),
       self,
-      peerCheck: {
-        ...peerCheck(identity, () => this.#member, this.#progress),
-        refused,
-        withoutClaims: this.#olderPeers,
-      },
+      peerCheck: { ...peerCheck(identity, () => this.#member, this.#progress), refused },
       http2: (socket) => this.#grpc.accept(socket),
       clock,
       random,
@@ -226,9 +205,7 @@ export class MemberHost {
       toJson(session === this.#options.session ? 0 : this.#identity.id),
     );
     this.#links.serve(INQUIRE, async () => toJson(answerOf(this.#member, this.#links, this.#options.listed ?? 0)));
-    this.#links.serve(GREET, async (greeting) =>
-      toJson(this.#addresses.answer(await this.#checkGreeting(fromJson(greeting)))),
-    );
+    this.#links.serve(GREET, async (greeting) => toJson(this.#addresses.answer(checked(fromJson(greeting)))));
     this.#links.serve(REPORT, async (_, from) => {
       // a restored member sends no Raft messages, so it would not otherwise learn of its removal
       if (this.#requireMember().isRemoved(from)) this.#links.send(from, REMOVED, []);
@@ -239,11 +216,6 @@ export class MemberHost {
       return [];
     });
     this.#links.serve(JOIN, async (request) => toJson(await this.#admit(fromJson(request))));
-  }
-
-  async #checkGreeting(greeting: Greeting): Promise<Greeting> {
-    if (greeting.hasClaims === true || (await this.#olderPeers.isMemberAt(greeting.address))) return greeting;
-    throw new StorageError('NODE_DOWN', `no member of this cluster answers at ${greeting.address}`);
   }
 
   async #checkClient(node: number, disk: string): Promise<void> {
@@ -271,7 +243,6 @@ export class MemberHost {
   }
 
   useTls(tls: SecureContextOptions): void {
-    if (this.#tls !== undefined) this.#tls = tls;
     this.#links.useTls(tls);
   }
 
@@ -311,7 +282,7 @@ export class MemberHost {
           copy: (to, part) => this.#links.call(to, COPY, part, { bulk: true, timeoutMs: COPY_PART_TIMEOUT_MS }),
           transfer: (leader, to) => this.#links.call(leader, TRANSFER, toJson([to])),
           report: async (to) => {
-            const report = await requestReport(this.#links, to, () => this.#channelTo(to));
+            const report = await requestReport(this.#links, to);
             this.#progress.record(to, report);
             return report;
           },
@@ -337,12 +308,6 @@ export class MemberHost {
       log.close();
       throw error;
     }
-  }
-
-  #channelTo(id: number): Channel {
-    const { clock, random } = this.#options;
-    const options = { token: this.#token, node: this.#identity.id, tls: this.#tls, clock, random };
-    return new Channel(this.#addresses.addressOf(id) ?? '', options);
   }
 
   async #fetchRows(log: MemberLog): Promise<void> {
@@ -544,4 +509,9 @@ export class MemberHost {
     const ended = this.#isRemoved ? removed(this.#identity.id) : permanentFailure(this.#failure);
     this.#service.tell({ kind: 'health', detail, ...(ended && { ended }) });
   }
+}
+
+function checked(greeting: Greeting): Greeting {
+  if (greeting.hasClaims) return greeting;
+  throw new StorageError('NODE_DOWN', `no member of this cluster answers at ${greeting.address}`);
 }

@@ -2,23 +2,18 @@
 import { isStorageError } from '@robustmq/core';
 import { errorMessage } from '@robustmq/core/internal';
 import type { NodeLinks } from '@robustmq/proto';
-import type { Channel } from '../grpc/channel.ts';
 import { parseAddress } from './begin.ts';
 import { type Answer, isEstablished, type MemberAnswer, OTHER_TOKEN } from './founding.ts';
 import type { Member } from './member.ts';
-import { isInRaft, MEMBER_PREFIX, memberCodec } from './member-rows.ts';
 import { fromJson } from './peer-calls.ts';
 
 export const INQUIRE = 'meta.inquire';
 
 const TIMEOUT_MS = 2000;
-const PAGE_ROWS = 1000;
 
 export interface InquiryOptions {
   readonly links: NodeLinks;
   readonly signal: AbortSignal | undefined;
-  /** Opens a gRPC channel to an address. */
-  connect(address: string): Channel;
 }
 
 /** A failed call results in a `silent` answer. */
@@ -28,7 +23,8 @@ export async function inquire(address: string, options: InquiryOptions): Promise
   try {
     return fromJson(await links.callAt(at, INQUIRE, [], { timeoutMs: TIMEOUT_MS, ...(signal && { signal }) }));
   } catch (error) {
-    if (isStorageError(error, 'NOT_SUPPORTED')) return inquireOfOlderRelease(address, options);
+    if (isStorageError(error, 'NOT_SUPPORTED'))
+      return { kind: 'silent', reason: 'was started with `cluster init` or `cluster join`' };
     return { kind: 'silent', reason: describeSilence(errorMessage(error)) };
   }
 }
@@ -52,25 +48,6 @@ export function answerOf(member: Member | undefined, links: NodeLinks, listed: n
 
 function hasAddress({ address }: { readonly address: string }): boolean {
   return address !== '';
-}
-
-/** An older release can only show that it is a member, by serving the membership rows. */
-async function inquireOfOlderRelease(address: string, { connect, signal }: InquiryOptions): Promise<Answer> {
-  const channel = connect(address);
-  const interrupt = (): void => channel.close();
-  signal?.addEventListener('abort', interrupt);
-  try {
-    const { entries } = await channel.call('List', { prefix: MEMBER_PREFIX, after: '', limit: PAGE_ROWS }, TIMEOUT_MS);
-    const members = entries
-      .map(({ key, value }) => ({ id: Number(key.slice(MEMBER_PREFIX.length)), ...memberCodec.decode(value, key) }))
-      .filter(isInRaft);
-    return { kind: 'member', commit: 0, hasLeader: true, isEstablished: true, members };
-  } catch {
-    return { kind: 'silent', reason: 'runs an older release, or was started with `cluster init` or `cluster join`' };
-  } finally {
-    signal?.removeEventListener('abort', interrupt);
-    channel.close();
-  }
 }
 
 /** The result appears in /readyz, which is public, so it must not contain the cluster name derived from the token. */

@@ -4,7 +4,7 @@ import { errorToJson } from '@robustmq/core/internal';
 import type { Admission, JoinRequest } from './join.ts';
 import type { MemberDirectory } from './member-directory.ts';
 import type { RaftMetaOptions } from './options.ts';
-import { type JoinOptions, NoResponseError, requestJoin } from './request-join.ts';
+import { NoResponseError, requestJoin } from './request-join.ts';
 
 const RETRY_MS = 400;
 /**
@@ -14,7 +14,7 @@ const RETRY_MS = 400;
 const MAX_DROPPED = 4;
 
 interface JoinTarget {
-  readonly members: readonly Pick<JoinOptions, 'at' | 'where'>[];
+  readonly members: readonly string[];
   readonly token: string;
   readonly directory: MemberDirectory;
 }
@@ -43,7 +43,7 @@ export async function joinWhenUp(
         try {
           signal?.throwIfAborted();
           await directory.refuseOtherDisk(request.disk);
-          return await requestJoin(request, { ...member, ...asking });
+          return await requestJoin(request, { where: member, ...asking });
         } catch (error) {
           signal?.throwIfAborted();
           if (!(error instanceof NoResponseError || (isStorageError(error) && error.retryable))) throw error;

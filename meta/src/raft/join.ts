@@ -2,7 +2,6 @@
 import {
   type Clock,
   type ErrorJson,
-  isStorageError,
   type Meta,
   type NodeRole,
   type Random,
@@ -15,16 +14,11 @@ import {
   endedDisposables,
   FIRST_DISPOSABLE_ID,
   isSpentId,
-  isSplit,
   readDisposableIds,
-  readUsedFeatures,
-  registeredNodes,
-  requireFeature,
   wasDisposed,
 } from '@robustmq/core/internal';
-import { disposablesUnsupported, IDS_USED_UP, nextDisposable } from './disposable-ids.ts';
+import { IDS_USED_UP, nextDisposable } from './disposable-ids.ts';
 import { describeFormer } from './founding.ts';
-import type { JoinFence } from './join-fence.ts';
 import { isInRaft, MEMBER_PREFIX, type MemberRow, memberCodec, readMembers } from './member-rows.ts';
 import type { MemberStatus } from './member-status.ts';
 
@@ -38,7 +32,8 @@ export interface JoinRequest {
   readonly id?: number;
   /** Asks for an id for a new disposable broker. */
   readonly isDisposable?: boolean;
-  /** What the node's release supports. Commit a633bc55 and earlier ones omit this. */
+  /** What a new node announces; see `announcedFormat`. */
+  readonly format?: number;
   readonly features?: readonly string[];
   /** Set by the member that received the request, if it has reached the requesting node at `address`. */
   readonly isAtAddress?: boolean;
@@ -76,21 +71,9 @@ export async function admit(
   random: Random,
   request: JoinRequest,
   maxNodes: number = Number.POSITIVE_INFINITY,
-  fence?: JoinFence,
   removeReplaced?: JoinRules['removeReplaced'],
 ): Promise<JoinAnswer> {
   const { disk, address } = request;
-  // an older release would assign shards, replicas and the Raft log to every node, regardless of roles
-  const old = isSplit(request)
-    ? (await registeredNodes(meta)).find(({ id, roles }) => roles === undefined && id !== request.id)
-    : undefined;
-  if (old !== undefined) return { refused: rolesUnsupported(old.id) };
-  try {
-    if (request.isDisposable === true) await requireFeature({ meta, random }, 'disposable');
-  } catch (error) {
-    if (!isStorageError(error, 'NOT_SUPPORTED')) throw error;
-    return { refused: disposablesUnsupported(error.message) };
-  }
   const ended = Number.isFinite(maxNodes) ? await endedDisposables(meta) : new Set<number>();
   for (let tries = 0; tries < MAX_ATTEMPTS; tries++) {
     // read the counter first: the guard on it then covers every disposable broker that the list may lack
@@ -105,9 +88,6 @@ export async function admit(
     const count = [...members].filter(([id, { isRemoved }]) => isRemoved !== true && !ended.has(id)).length;
     const isNew = known === undefined && !members.has(request.id ?? 0);
     if (isNew && former.length === 0 && count >= maxNodes) return { refused: tooManyNodes(count, maxNodes) };
-    // a disposable broker is at least of a633bc55, and has no vote; it stops at startup if it lacks a feature
-    const lacking = isNew && request.isDisposable !== true && fence?.refusal(await readUsedFeatures(meta), request);
-    if (lacking) return { refused: lacking };
     if (known === undefined && request.isDisposable === true) {
       const next = nextDisposable(disk, members, ids);
       if (next === undefined) return { refused: IDS_USED_UP };
@@ -147,7 +127,7 @@ async function replace(
   { isAtAddress }: JoinRequest,
   remove: JoinRules['removeReplaced'],
 ): Promise<string | undefined> {
-  if (isAtAddress !== true) return 'the members do not reach this node at that address, or it runs an older release';
+  if (isAtAddress !== true) return 'the members do not reach this node at that address';
   return remove === undefined ? 'the members cannot check its records' : await remove(id, successor);
 }
 
@@ -243,14 +223,6 @@ function tooManyNodes(count: number, maxNodes: number): ErrorJson {
     code: 'JOIN_REFUSED',
     message: `the cluster may have ${maxNodes} nodes, and has ${count}`,
     hint: 'Remove nodes that will not return with `robust-server cluster remove`, or raise cluster.maxNodes on the members',
-  };
-}
-
-function rolesUnsupported(id: number): ErrorJson {
-  return {
-    code: 'ROLES_INVALID',
-    message: `node ${id} runs a release that does not support roles`,
-    hint: 'Upgrade all nodes first, or leave out roles',
   };
 }
 

@@ -16,12 +16,10 @@ import {
   rowsOf,
 } from '@robustmq/core/internal';
 import type { Address } from '@robustmq/proto';
+import { isPlaceholder } from '../stored/placeholder.ts';
 import type { PublishedCommit } from './entries.ts';
 import type { Members, Replica } from './replica.ts';
 import type { Location } from './voter-spread.ts';
-
-/** The `disk` of the row that reserves the next disposable broker's id. */
-export const PLACEHOLDER_DISK = 'next disposable broker';
 
 /** The server writes it before the founder admits any node. */
 const CLUSTER_ID_KEY = 'cluster/id';
@@ -133,7 +131,7 @@ export class MemberRows {
     const row = this.#rows.get(id);
     if (row === undefined) return isSpentId(id, this.#disposableIds);
     // the placeholder for the next disposable broker is marked as removed, and a lagging member may still have it
-    return row.isRemoved === true && !(row.isDisposable === true && row.disk === PLACEHOLDER_DISK);
+    return row.isRemoved === true && !isPlaceholder(row);
   }
 
   async read(replica: Pick<Replica, 'get' | 'list'>): Promise<void> {

@@ -8,7 +8,7 @@ import { RaftClient } from './client.ts';
 import { refuseFormerCluster } from './former-cluster.ts';
 import { finishForming } from './forming.ts';
 import { admit, admitted, removeMember } from './join.ts';
-import { JoinFence } from './join-fence.ts';
+import { formatRefusal } from './join-format.ts';
 import { MemberDirectory, readToken } from './member-directory.ts';
 import type { RaftMetaOptions } from './options.ts';
 import { ThreadWatch } from './thread-watch.ts';
@@ -67,7 +67,6 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
     options.signal?.removeEventListener('abort', interrupt);
   }
   client.logsRemoval = true;
-  const fence = new JoinFence(clock);
   return {
     member: {
       nodeId: id,
@@ -76,7 +75,10 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
       passed: () => directory.saveIdentity({ id, disk, seeds }),
       useTls: (now) => thread.useTls(now),
       letIn: ({ maxNodes, removeReplaced } = {}) =>
-        client.letIn((request) => admit(client, random, request, maxNodes, fence, removeReplaced)),
+        client.letIn(
+          async (request) =>
+            (await formatRefusal(client, request)) ?? admit(client, random, request, maxNodes, removeReplaced),
+        ),
       ...(identity.isForming === true && { formed: () => finishForming(directory, client, options) }),
       refusedPeers: () => client.refusedPeers,
       status: () => client.status(),

@@ -1,11 +1,7 @@
-/**
- * Calls between members. Release 015ad3f6 does not support `GREET` and `REPORT`, so each falls back to the closest call
- * that it does support.
- */
-import { isStorageError, StorageError } from '@robustmq/core';
+/** Calls between members. */
+import { StorageError } from '@robustmq/core';
 import { MTU_PROBE } from '@robustmq/core/internal';
 import type { NodeLinks } from '@robustmq/proto';
-import type { Channel } from '../grpc/channel.ts';
 import type { Greeting } from './address-book.ts';
 import { addressOf } from './member-rows.ts';
 import type { Report } from './peer-reports.ts';
@@ -23,34 +19,15 @@ const TIMEOUT_MS = 2000;
 export async function greet(links: NodeLinks, address: string, greeting: Greeting): Promise<Greeting> {
   const at = addressOf(address);
   if (at === undefined) throw new StorageError('INVALID_ARGUMENT', `${address} is not an address`);
-  try {
-    return fromJson(await links.callAt(at, GREET, toJson(greeting), { timeoutMs: TIMEOUT_MS }));
-  } catch (error) {
-    if (!isStorageError(error, 'NOT_SUPPORTED')) throw error;
-    return { id: fromJson(await links.callAt(at, WHO, [], { timeoutMs: TIMEOUT_MS })), address, others: [] };
-  }
+  return fromJson(await links.callAt(at, GREET, toJson(greeting), { timeoutMs: TIMEOUT_MS }));
 }
 
 /**
  * The request is padded, and shares its connection with Raft's messages. On a path that drops large packets, it blocks
  * the heartbeats behind it, so Raft replaces a leader that could not exchange large entries.
- * @param connect opens a gRPC channel to the same member
  */
-export async function requestReport(links: NodeLinks, id: number, connect: () => Channel): Promise<Report> {
-  try {
-    return fromJson(await links.call(id, REPORT, MTU_PROBE, { timeoutMs: TIMEOUT_MS }));
-  } catch (error) {
-    if (!isStorageError(error, 'NOT_SUPPORTED')) throw error;
-  }
-  const channel = connect();
-  try {
-    const { id: answering, term, commit, role, members } = await channel.call('Members', {}, TIMEOUT_MS);
-    if (answering !== id) throw new StorageError('NODE_DOWN', `node ${answering} answers at the address of node ${id}`);
-    const ids = (isVoter: boolean): number[] => members.filter((one) => one.isVoter === isVoter).map((one) => one.id);
-    return { term, commit, isLeader: role === 'leader', members: { voters: ids(true), learners: ids(false) } };
-  } finally {
-    channel.close();
-  }
+export async function requestReport(links: NodeLinks, id: number): Promise<Report> {
+  return fromJson(await links.call(id, REPORT, MTU_PROBE, { timeoutMs: TIMEOUT_MS }));
 }
 
 /** Whether the node with this data directory listens at `address`. Its `meta.advertised` may be another node's. */

@@ -9,21 +9,21 @@ export interface LogEnd {
   readonly index: number;
 }
 
-/** What a member tells the others about itself. Release 015ad3f6 supplies only the required fields. */
+/** What a member tells the others about itself. */
 export interface Report {
   readonly term: number;
   readonly commit: number;
   /** As of `commit`. */
   readonly members: Members;
   readonly isLeader: boolean;
-  readonly logEnd?: LogEnd;
+  readonly logEnd: LogEnd;
   /** The member was restored from a backup, and has not caught up yet. */
-  readonly isCopy?: boolean;
+  readonly isCopy: boolean;
   /** Median duration of its recent log writes. */
   readonly syncMs?: number | undefined;
-  readonly isStalled?: boolean;
+  readonly isStalled: boolean;
   /** Identifies its process. */
-  readonly session?: string;
+  readonly session: string;
 }
 
 /** Polls the other members. Raft itself tells only the leader who is up, and tells nobody about logs and disks. */

@@ -25,11 +25,6 @@ export class Quarantine {
   readonly #reports: ReadonlyMap<number, Report>;
   /** Members that have sent Raft messages. The copy's own list of members may be out of date. */
   readonly #senders = new Set<number>();
-  /**
-   * The log end of each candidate. A member on release 015ad3f6 omits it from its reports, but includes it in its vote
-   * requests.
-   */
-  readonly #candidates = new Map<number, LogEnd>();
   #comparison: Comparison | undefined;
 
   /** @param reports of the other members, all received since this one was opened */
@@ -85,13 +80,12 @@ export class Quarantine {
 
   /** Whether the core may see this message. */
   admits(from: number, message: RaftMessage): boolean {
-    const candidate = isVoteRequest(message) ? { term: message.logTerm, index: message.index } : undefined;
     if (this.#comparison === undefined) {
       this.#senders.add(from);
-      if (candidate !== undefined) this.#candidates.set(from, candidate);
       return false;
     }
-    if (candidate !== undefined) return reaches(candidate, this.#comparison.target);
+    if (isVoteRequest(message))
+      return reaches({ term: message.logTerm, index: message.index }, this.#comparison.target);
     return message.type !== MESSAGE_TYPES.timeoutNow;
   }
 
@@ -112,8 +106,7 @@ export class Quarantine {
   }
 
   #logEndOf(id: number, own: Report): LogEnd | undefined {
-    const report = id === this.#id ? own : this.#reports.get(id);
-    return report && (report.logEnd ?? this.#candidates.get(id));
+    return (id === this.#id ? own : this.#reports.get(id))?.logEnd;
   }
 }
 

@@ -2,7 +2,6 @@
 import { MessageChannel } from 'node:worker_threads';
 import { RobustError, silentLogger, sleep, systemClock, systemRandom } from '@robustmq/core';
 import { NodeLinks } from '@robustmq/proto';
-import { Channel } from '../grpc/channel.ts';
 import { advertisedAddress, seedsOf, usesAddrs } from './begin.ts';
 import { decideReturn } from './founding.ts';
 import { inquire } from './inquiry.ts';
@@ -43,13 +42,12 @@ async function mayRejoin(directory: MemberDirectory, options: RaftMetaOptions): 
     address: () => undefined,
   });
   options.renewable?.((now) => links.useTls(now));
-  const connect = (address: string): Channel => new Channel(address, { token, node: 0, tls, clock, random });
   // the clock's timers do not keep a process alive
   const { port1: keepAlive } = new MessageChannel();
   keepAlive.ref();
   try {
     for (let isFirst = true; ; isFirst = false) {
-      const answers = await Promise.all(addresses.map((address) => inquire(address, { links, signal, connect })));
+      const answers = await Promise.all(addresses.map((address) => inquire(address, { links, signal })));
       const decision = decideReturn(self, answers) ?? (isFirst ? 'stay-out' : 'wait');
       if (decision !== 'wait') return decision === 'rejoin';
       if (isFirst) {

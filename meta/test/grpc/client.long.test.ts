@@ -3,7 +3,6 @@ import { cp } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { systemRandom } from '@robustmq/core';
 import { expect, it, onTestFinished } from 'vitest';
-import { nodeCodec } from '../../../core/src/membership/rows.ts';
 import { freePort } from '../../../test/support/free-port.ts';
 import { recoverRaftMember } from '../../src/index.ts';
 import { portSuite, put } from '../port-suite.ts';
@@ -27,7 +26,7 @@ portSuite('gRPC', async () => {
 
 /** A proxy in front of a member. It can drop gRPC responses, or close gRPC connections like a release without gRPC. */
 async function startProxy() {
-  const proxy = { port: await freePort(), advertised: '', isMute: false, isOld: false };
+  const proxy = { port: await freePort(), advertised: '', isMute: false };
   const server = createServer((downstream) => {
     const upstream = connect(proxy.port, '127.0.0.1');
     for (const socket of [downstream, upstream])
@@ -35,8 +34,7 @@ async function startProxy() {
     let isGrpc: boolean | undefined;
     downstream.on('data', (bytes) => {
       isGrpc ??= bytes.includes('PRI');
-      if (isGrpc && proxy.isOld) downstream.destroy();
-      else upstream.write(bytes);
+      upstream.write(bytes);
     });
     upstream.on('data', (bytes) => (isGrpc && proxy.isMute) || downstream.write(bytes));
   });
@@ -75,17 +73,6 @@ it('commits whose responses are lost are retried on another member, applied once
   await expect.poll(async () => (await meta.member.status()).leader, POLL_OPTIONS).toBe(3);
   await meta.member.remove(2);
   expect((await meta.member.status()).members.map(({ id }) => id)).toEqual([1, 3]);
-});
-
-it('a node joins a member without gRPC over the frame protocol, and split roles are rejected while an old release runs', async () => {
-  const proxy = await startProxy();
-  const { one, begin } = await createCluster(proxy);
-  proxy.isOld = true;
-  expect((await open(await node({ begin }))).member.nodeId).toBe(2);
-  await expect(open(await node({ begin, roles }))).rejects.toMatchObject({ hint: expect.stringMatching(/upgrade/) });
-  proxy.isOld = false;
-  await one.commit({ id: 'a', puts: [{ key: 'node/2', value: nodeCodec.encode({ session: 's', state: 'up' }) }] });
-  await expect(open(await node({ begin, roles }))).rejects.toThrow('node 2 runs a release that does not support roles');
 });
 
 it('a node without the role meta needs the token and a certificate from the same authority', async () => {

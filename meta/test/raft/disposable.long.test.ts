@@ -10,7 +10,6 @@ import {
   LAST_DISPOSABLE_ID,
   removeDisposable,
 } from '../../../core/src/membership/disposable-rows.ts';
-import { nodeCodec } from '../../../core/src/membership/rows.ts';
 import { skipLostCommits } from '../../../core/src/recovery/lost-commits.ts';
 import { admit } from '../../src/raft/join.ts';
 import { MemberRows, memberCodec, readMembers } from '../../src/raft/member-rows.ts';
@@ -34,7 +33,7 @@ async function threeMembers() {
   };
 }
 
-it('2,500 brokers join and leave with different ids, and leave only the counter and its placeholder', async () => {
+it('2,500 brokers join and leave with different ids, and leave only the counter', async () => {
   const { joinDisposable, dispose, keys } = await threeMembers();
   const before = await keys();
   for (let count = 0; count < 2500; count++) {
@@ -42,7 +41,20 @@ it('2,500 brokers join and leave with different ids, and leave only the counter 
     expect([id, Object.keys(seeds).length]).toEqual([FIRST + count, 3]);
     await dispose(id);
   }
-  expect(await keys()).toEqual([DISPOSABLE_IDS_KEY, 'cluster/features', ...before, `member/${FIRST + 2500}`].sort());
+  expect(await keys()).toEqual([DISPOSABLE_IDS_KEY, ...before].sort());
+});
+
+it('the stored row that reserves the next id is no removed node, and the next broker replaces it', async () => {
+  const { meta, joinDisposable, put } = await threeMembers();
+  const placeholder = { address: '', disk: 'next disposable broker', isRemoved: true, isDisposable: true };
+  await put(`member/${FIRST}`, memberCodec.encode(placeholder));
+  const rows = new MemberRows();
+  await rows.read(meta);
+  expect(rows.isRemoved(FIRST)).toBe(false);
+  expect((await joinDisposable({ disk: 'new' })).id).toBe(FIRST);
+  expect((await readMembers(meta)).get(FIRST)).toMatchObject({ disk: 'new' });
+  // a broker that has not started is not expected to run
+  expect(await registeredNodes(meta)).toEqual([]);
 });
 
 it('more member rows than fit in one page are all read', async () => {
@@ -92,27 +104,6 @@ it('other nodes keep getting small ids, and the counter skips an id that one of 
   const other = await threeMembers();
   await other.joinDisposable();
   expect((await other.join({ address: 'member-4:9646' })).id).toBe(4);
-});
-
-it('after a rollback, the rule of the older release gives an id that was never used', async () => {
-  const { meta, joinDisposable, dispose } = await threeMembers();
-  const [first, second] = [await joinDisposable(), await joinDisposable()];
-  await dispose(second.id);
-  const idFromOlderRelease = 1 + Math.max(...(await readMembers(meta)).keys());
-  expect(idFromOlderRelease).toBeGreaterThan(Math.max(first.id, second.id));
-});
-
-it('no disposable broker joins while a node of an older release is registered', async () => {
-  const { meta, joinDisposable, put } = await threeMembers();
-  const row = { session: 's', state: 'up', roles: ['meta'] };
-  await put('node/2', nodeCodec.encode(row));
-  expect((await joinDisposable()).refused.message).toMatch(
-    /node 2 runs an older release, which does not support disposable/,
-  );
-  await put('node/2', nodeCodec.encode({ ...row, features: ['disposable'] }));
-  expect((await joinDisposable()).id).toBe(FIRST);
-  // a broker that has not started is not expected to run
-  expect((await registeredNodes(meta)).map(({ id }) => id)).toEqual([2]);
 });
 
 it('a recovered cluster skips the ids that its lost members may have assigned', async () => {

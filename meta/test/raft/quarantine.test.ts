@@ -52,12 +52,3 @@ it('a restored member uses the newest voter list, even if it was the only voter 
   expect(quarantineWith({}).waitingFor(own)).toEqual([2]);
   expect(quarantineWith({ 2: report(THREE_VOTERS, 2, 20) }).waitingFor(own)).toEqual([3]);
 });
-
-it('a restored member learns the log end of a voter on release 015ad3f6 from the vote request of that voter', () => {
-  const old = report(THREE_VOTERS, 3, 20, { logEnd: undefined });
-  const quarantine = quarantineWith({ 2: report(THREE_VOTERS, 2, 10, { isCopy: true }), 3: old });
-  const own = report(THREE_VOTERS, 2, 10);
-  expect(quarantine.compare(own)).toBeUndefined();
-  quarantine.admits(3, message(MESSAGE_TYPES.preVote, 3, 22));
-  expect(quarantine.compare(own)).toEqual({ term: 4, target: { term: 3, index: 22 }, sources: [3] });
-});

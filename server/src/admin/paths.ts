@@ -3,7 +3,6 @@
 export const ARCHIVE: string = '/api/v1/archive';
 export const BRIDGES: string = '/api/v1/bridges';
 export const CLIENTS: string = '/api/v1/clients';
-export const ROLLBACK: string = '/api/v1/rollback';
 export const CLOCK: string = '/api/v1/clock';
 export const CLUSTER: string = '/api/v1/cluster';
 export const DEAD_LETTERS: string = '/api/v1/dead-letters';

@@ -12,7 +12,7 @@ export const SHORT_OVERVIEW: string = `${HEADING}
   demo                       Try a temporary node with generated traffic
   start, status              Start a node, or show its state${FEATURE_HELP}
   config, check              Write, print and check a configuration
-  explain, clock, rollback   Look up an error; handle clock jumps and rollbacks
+  explain, clock             Look up an error; handle clock jumps
   completion, man, systemd   Print shell completion, the man page, a unit file
 
   COMMAND --help             Show the subcommands or flags of a command

@@ -15,10 +15,6 @@ interface Registration {
 /** In the order of `--help` and of the startup steps. */
 const REGISTERED: readonly Registration[] = [
   {
-    node: () => import('./rollback/feature.ts').then((m) => m.feature),
-    commands: [[['rollback'], () => import('./rollback/cli/rollback.ts').then((m) => [m.rollbackCheck])]],
-  },
-  {
     node: () => import('./clock/clock-routes.ts').then((m) => m.clockRoutes),
     commands: [[['clock'], () => import('./clock/cli/clock.ts').then((m) => [m.clockShow, m.clockAccept])]],
   },

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 const FILE = 'CLOCK';
 
 /**
- * Returns wall time in ms. A directory from an earlier version has no mark, so the time of Meta's newest file is used.
+ * Returns wall time in ms. If the directory has no mark, the time of Meta's newest file is used.
  * @returns undefined for a new directory
  */
 export async function readClockMark(dataDir: string): Promise<number | undefined> {

@@ -1,17 +1,14 @@
 import { access, constants, lstat, readdir, readFile, rename, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { isDiskFull, lockDirectory, nodeFileSystem, RobustError, StorageError } from '@robustmq/core';
-import { errorMessage, openFile } from '@robustmq/core/internal';
+import { errorMessage, FIRST_FORMAT, KeyedLock, openFile, refuseHigherFormat } from '@robustmq/core/internal';
 import { releaseBallast } from './ballast.ts';
 import { makePrivate } from './private-files.ts';
-
-/** Version of the data directory layout. An older server refuses a newer layout. */
-export const DATA_FORMAT = 1;
 
 /**
  * What a data directory holds:
  *
- *     FORMAT              identifies the directory and its format version
+ *     FORMAT              identifies the directory, and has a copy of Meta's format
  *     ADMIN               the local URL of the Admin API
  *     BALLAST             space that the node releases when the disk has none left
  *     CLOCK               when it was last in use
@@ -30,9 +27,11 @@ export interface DataDirectory {
   readonly path: string;
   readonly metaDir: string;
   readonly raftDir: string;
-  /** Whether other users could read it before it was opened, as releases up to 015ad3f6 left it. */
+  /** Whether other users could read it before it was opened. */
   readonly wasPublic: boolean;
   engineDir(instance: string): string;
+  /** Does nothing unless the directory's format is lower. */
+  raiseFormat(format: number): Promise<void>;
   release(): Promise<void>;
 }
 
@@ -51,8 +50,9 @@ export async function openDataDirectory(path: string): Promise<DataDirectory> {
     await releaseBallast(nodeFileSystem, path);
     const lock = await lockDirectory(path);
     let wasPublic: boolean;
+    let format: number;
     try {
-      await checkFormat(path);
+      format = await checkFormat(path);
       wasPublic = ((await stat(join(path, FORMAT_FILE))).mode & 0o004) !== 0;
       await makePrivate(path);
       await nodeFileSystem.mkdir(join(path, 'meta'));
@@ -60,12 +60,17 @@ export async function openDataDirectory(path: string): Promise<DataDirectory> {
       await lock.release();
       throw error;
     }
+    const writes = new KeyedLock();
     return {
       path,
       metaDir: join(path, 'meta'),
       raftDir: raftDirOf(path),
       wasPublic,
       engineDir: (instance) => join(path, 'engines', instance),
+      raiseFormat: (to) =>
+        writes.run(FORMAT_FILE, async () => {
+          if (to > format) format = await writeFormat(path, to);
+        }),
       release: () => lock.release(),
     };
   } catch (error) {
@@ -115,20 +120,23 @@ async function refuseForeign(path: string): Promise<void> {
   });
 }
 
-async function checkFormat(path: string): Promise<void> {
+async function checkFormat(path: string): Promise<number> {
   const file = join(path, FORMAT_FILE);
   const text = await readIfExists(file);
-  if (text === undefined) return writeAtomically(path, file, `robustmq data ${DATA_FORMAT}\n`);
+  if (text === undefined) return writeFormat(path, FIRST_FORMAT);
   const [, format] = /^robustmq data ([1-9][0-9]{0,8})\n$/.exec(text) ?? [];
   if (format === undefined)
     throw new StorageError('CORRUPT', `the file contains ${JSON.stringify(text.slice(0, 40))}`, {
       where: file,
-      hint: `It should hold the line "robustmq data ${DATA_FORMAT}" for data written by this server; restore it`,
+      hint: `It should hold a line such as "robustmq data ${FIRST_FORMAT}"; restore it`,
     });
-  if (Number(format) <= DATA_FORMAT) return;
-  const message = `the data has format ${format}, but this server supports only up to ${DATA_FORMAT}`;
-  const hint = 'Start the newer server that wrote it, or use another data directory';
-  throw new StorageError('FORMAT_TOO_NEW', message, { where: path, hint });
+  refuseHigherFormat(Number(format), path);
+  return Number(format);
+}
+
+async function writeFormat(path: string, format: number): Promise<number> {
+  await writeAtomically(path, join(path, FORMAT_FILE), `robustmq data ${format}\n`);
+  return format;
 }
 
 /**

@@ -31,6 +31,4 @@ export interface FeatureSteps {
   prepare?(node: OpenNode): Promise<void> | void;
   /** The cluster has formed, and the brokers open next. */
   start?(node: OpenNode): Promise<void>;
-  /** The configuration was reloaded. */
-  reloaded?(): void;
 }

@@ -1,6 +1,6 @@
 /** Describes Meta's Raft group for the brokers. Only the leader knows how far each member is, so it is asked. */
 import { addressOf } from '@robustmq/broker-common/internal';
-import { isStorageError, type Meta, type MetaQuorum, StorageError } from '@robustmq/core';
+import { type Meta, type MetaQuorum, StorageError } from '@robustmq/core';
 import type { MemberStatus } from '@robustmq/meta';
 
 import type { NodeParts } from './node-parts.ts';
@@ -16,16 +16,10 @@ export function serveQuorum(parts: NodeParts, meta: Meta): (() => Promise<MetaQu
   links.nodes.serve(SERVICE, async () => Buffer.from(JSON.stringify(quorumOf(await member.status()))));
   return async () => {
     const status = await member.status();
-    const ownView = quorumOf(status);
-    if (status.role === 'leader') return ownView;
-    return links.nodes.call(status.leader, SERVICE, new Uint8Array(), { timeoutMs: CALL_TIMEOUT_MS }).then(
-      (answer): MetaQuorum => JSON.parse(Buffer.from(answer).toString()),
-      (error: unknown) => {
-        // the leader runs an older version
-        if (isStorageError(error, 'NOT_SUPPORTED')) return ownView;
-        throw error;
-      },
-    );
+    if (status.role === 'leader') return quorumOf(status);
+    if (status.leader === 0) throw new StorageError('META_UNAVAILABLE', 'Meta has no leader');
+    const answer = await links.nodes.call(status.leader, SERVICE, new Uint8Array(), { timeoutMs: CALL_TIMEOUT_MS });
+    return JSON.parse(Buffer.from(answer).toString());
   };
 }
 

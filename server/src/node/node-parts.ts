@@ -27,6 +27,7 @@ import type { NodeEngine } from './engine-facts.ts';
 import type { FeatureSteps } from './feature-steps.ts';
 import { HiddenSecrets } from './hidden-secrets.ts';
 import type { NodeEngines } from './node-engines.ts';
+import { NodeFormat } from './node-format.ts';
 import type { ClusterLinks } from './node-links.ts';
 import { type NodeStatus, type Problem, Readiness } from './readiness.ts';
 import { Shutdown } from './shutdown.ts';
@@ -120,6 +121,7 @@ export class NodeParts {
 
   status(): NodeStatus {
     const state = this.readiness.get();
+    const format = this.services.find(NodeFormat)?.status();
     const redacted = (problem: Problem): Problem => ({ ...problem, detail: this.secrets.redact(problem.detail) });
     return {
       ...state,
@@ -128,6 +130,7 @@ export class NodeParts {
       phase: this.readiness.phase,
       version: VERSION,
       ...(COMMIT !== undefined && { commit: COMMIT }),
+      ...(format && { format }),
       pid: process.pid,
       nodeId: this.nodeId,
       clusterId: this.clusterId,

@@ -62,7 +62,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const local = await startLocal(parts);
   const admin = await startAdmin(parts, local, features);
   const startedMeta = await startMeta(parts, local);
-  const { meta, fence, clusterId } = startedMeta;
+  const { meta, format, clusterId } = startedMeta;
   await startUsers(parts, local, meta);
   const schemas = startSchemas(parts, meta);
 
@@ -71,7 +71,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const common = { clock: local.clock, random, logger, metrics, meta, signal: expedite.signal };
   const context = { node: { id: parts.nodeId, clusterId }, common };
   if (!isStandalone) {
-    await steps.run('the releases of the other nodes', () => fence.watchNodes());
+    await steps.run('the releases of the other nodes', () => format.watchNodes());
     await steps.run(CLOCKS_STEP, () => loadClusterTime(local.clock, meta, { ...parts.traits, id: parts.nodeId }));
     await startLinks(parts, context);
   }
@@ -93,7 +93,6 @@ async function start(parts: NodeParts): Promise<RunningNode> {
     inForce: effectiveConfig,
     data: local.data,
     isAlone: isStandalone,
-    formatBarrier: fence,
   });
   const added = new AddedEngines({ config: effectiveConfig, rows, engines, common });
   await steps.run('added engine instances', () => added.sync());
@@ -102,6 +101,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const startedStorage = await startStorage(parts, context, {
     policy,
     engines: engines.instances,
+    format: () => format.current,
     isAddedInstance: (instance) => rows.current.instances.some(({ name }) => name === instance),
   });
   const { storage } = startedStorage;
@@ -121,6 +121,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   await startBrokers(parts, { ...context, memory: local.memory, access: local.access, storage, schemas });
   parts.generatedPassword(await steps.run('users', () => generateAdmin(local.access)));
   readiness.warningSources.push(watchAdmins(local.access));
+  await steps.run('the format', () => format.started());
 
   const reloadSteps: ReloadStep[] = [logLevelStep(logger), accessReloadStep(parts)];
   const removed = parts.traits.isDisposable === true ? parts.member?.refused : undefined;
@@ -145,9 +146,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
       engines.exclusively(async () => {
         parts.secrets.add(given);
         const now = withClusterDefaults(given);
-        const needRestart = await reload({ started: config, storage, engines: added, steps: reloadSteps }, now);
-        for (const feature of parts.featureSteps) feature.reloaded?.();
-        return needRestart;
+        return await reload({ started: config, storage, engines: added, steps: reloadSteps }, now);
       }),
     fail: (detail) => readiness.fail(detail),
     stop: once(() => stop(parts, startedMeta, startedStorage)),

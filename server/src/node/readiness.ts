@@ -3,6 +3,7 @@ import type { InternalStorage } from '@robustmq/core/internal';
 import { isUnhealthy } from '@robustmq/core/internal/cli';
 import type { LevelMeta } from '@robustmq/meta';
 import type { MemoryStatus } from '../memory/memory-account.ts';
+import type { FormatStatus } from './node-format.ts';
 
 export type Phase = 'starting' | 'running' | 'draining' | 'failed';
 
@@ -12,6 +13,8 @@ export interface NodeStatus {
   readonly version: string;
   /** The full git commit, if it is known. */
   readonly commit?: string;
+  /** Absent until Meta is open. */
+  readonly format?: FormatStatus;
   readonly pid: number;
   readonly nodeId: number;
   readonly clusterId: string | undefined;

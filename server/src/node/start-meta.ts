@@ -8,7 +8,6 @@ import {
   isSendingHeartbeats,
   markHistory,
   refuseHalfRestored,
-  refuseUnknownFeatures,
   skipLostCommits,
 } from '@robustmq/core/internal';
 import { unusedAdminPassword, useAdminPassword } from '../features/access/first-admin.ts';
@@ -16,11 +15,11 @@ import { setMonitorUser } from '../features/access/monitor-user.ts';
 import { NodeAccess } from '../features/access/node-access.ts';
 import { limitRuleAge } from '../features/access/rule-age.ts';
 import { watchStoredRules } from '../features/access/stored-rule-watch.ts';
-import { FeatureFence } from '../features/rollback/feature-fence.ts';
 import { clusterIdOf } from './cluster-id.ts';
 import { refuseOtherCluster } from './data-directory.ts';
 import { removeSelf } from './disposable.ts';
 import { refuseSecondCluster } from './empty-disk.ts';
+import { NodeFormat, type NodeFormatOptions } from './node-format.ts';
 import type { NodeParts } from './node-parts.ts';
 import { once } from './once.ts';
 import { openMeta } from './open-meta.ts';
@@ -30,7 +29,7 @@ import type { LocalParts } from './start-local.ts';
 
 export interface StartedMeta {
   readonly meta: Meta;
-  readonly fence: FeatureFence;
+  readonly format: NodeFormat;
   readonly clusterId: string;
   isAvailable(): boolean;
   /** Idempotent. */
@@ -67,14 +66,9 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
   readiness.meta = opened;
   const closeMeta = once(() => opened.close());
   shutdown.add('meta', closeMeta);
-  const unfenced = world.wrapMeta?.(opened) ?? opened;
-  if (config.node.disposable === true) shutdown.add('membership', () => removeSelf(parts, unfenced));
-  await steps.run('meta', () => refuseUnknownFeatures(unfenced));
-  const fence = await steps.run('meta', () => FeatureFence.open({ meta: unfenced, clock, random, logger }));
-  shutdown.addStorageClient('the watch of used features', () => fence.close());
-  readiness.warningSources.push(() => fence.warnings());
-  parts.services.add(fence);
-  const { meta } = fence;
+  const meta = world.wrapMeta?.(opened) ?? opened;
+  if (config.node.disposable === true) shutdown.add('membership', () => removeSelf(parts, meta));
+  const format = await startFormat(parts, { meta, data, clock });
   // must run before the engines open, or an engine could find its part of a half-restored Meta empty
   await steps.run('meta', () => refuseHalfRestored(meta));
   const clusterId = await steps.run('the cluster id in meta', () => clusterIdOf(meta, random));
@@ -103,7 +97,7 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
       return remove === undefined ? `node ${parts.nodeId} is still starting` : await remove(id, successor);
     },
   });
-  return { meta, fence, clusterId, isAvailable: () => opened.health().status !== 'failed', close: closeMeta };
+  return { meta, format, clusterId, isAvailable: () => opened.health().status !== 'failed', close: closeMeta };
 }
 
 /** Loads the users and rules. */
@@ -125,6 +119,23 @@ export function startSchemas(parts: NodeParts, meta: Meta): Schemas {
   parts.services.add(schemas);
   shutdown.add('schemas', async () => schemas.close());
   return schemas;
+}
+
+async function startFormat(
+  parts: NodeParts,
+  given: Pick<NodeFormatOptions, 'meta' | 'data' | 'clock'>,
+): Promise<NodeFormat> {
+  const { nodeId, random, logger, metrics, readiness, steps, shutdown } = parts;
+  const format = await steps.run('meta', () => NodeFormat.open({ ...given, nodeId, random, logger }));
+  shutdown.addStorageClient('the format', () => format.close());
+  readiness.warningSources.push(() => format.warnings());
+  parts.services.add(format);
+  metrics.gauge(
+    'robust_format',
+    'The format of the stored data. It rises once all nodes are upgraded',
+    () => format.current,
+  );
+  return format;
 }
 
 /** Registering would stop the process that already runs with this id. @throws NODE_TWICE */

@@ -3,7 +3,6 @@
 import { type OpenEngineInstance, type StorageOptions, TopicUsage } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import {
-  type FormatBarrier,
   followWalEnd,
   type InternalStorage,
   openDirectoryMarker,
@@ -56,12 +55,10 @@ export async function startEngines(
     inForce,
     data,
     isAlone,
-    formatBarrier,
   }: {
     readonly inForce: Config;
     readonly data: DataDirectory;
     readonly isAlone: boolean;
-    readonly formatBarrier: FormatBarrier;
   },
 ): Promise<NodeEngines> {
   const { config, machineClock, traits, metrics, readiness, steps, shutdown, nodeEngines, nodeId, links } = parts;
@@ -70,7 +67,6 @@ export async function startEngines(
     node: nodeId,
     traits,
     storeLeases: await startStoreLeases(parts, common.meta),
-    formatBarrier,
     markDirectory: (dir: string) =>
       openDirectoryMarker(dir, { check: config.node.restoreCheck ?? 'copies', clock: machineClock }),
     ...(isAlone && { isGone: async () => true }),
@@ -109,7 +105,7 @@ export interface StartedStorage {
 export async function startStorage(
   parts: NodeParts,
   { node, common }: NodeContext,
-  given: Pick<StorageOptions, 'policy' | 'engines' | 'isAddedInstance'>,
+  given: Pick<StorageOptions, 'policy' | 'engines' | 'format' | 'isAddedInstance'>,
 ): Promise<StartedStorage> {
   const { meta, clock } = common;
   const { config, random, logger, traits, expedite, metrics, readiness, steps, shutdown, nodeId, links, member } =

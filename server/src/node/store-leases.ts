@@ -13,7 +13,6 @@ import {
   AppendFences,
   type ChunkQuery,
   type ClusterAccess,
-  findNodeWithout,
   type InternalStorage,
   inspectSegment,
   markHistory,
@@ -36,10 +35,8 @@ export async function startStoreLeases(parts: NodeParts, meta: Meta): Promise<St
   const { config, machineClock: clock, random, logger, nodeId: node } = parts;
   const takeOverBefore = Date.parse(config.node.takeOverStoresBefore ?? '') || undefined;
   const place = await placeOf(parts);
-  const hasOlderNode = async (): Promise<boolean> =>
-    (await findNodeWithout(meta, 'numbered-generations')) !== undefined;
   const host = hostname();
-  const leases = new StoreLeases({ meta, node, place, host, takeOverBefore, hasOlderNode, clock, random, logger });
+  const leases = new StoreLeases({ meta, node, place, host, takeOverBefore, clock, random, logger });
   parts.services.add(leases);
   parts.readiness.warningSources.push(() => leases.warnings());
   parts.shutdown.addStorageClient('the leases of stores', () => leases.close());

@@ -42,11 +42,11 @@ describe('the data directory', () => {
         const node = await startNode(await configIn(folder), { logger: silentLogger });
         await node.stop();
       }
-      expect(await readFile(join(folder, 'data/FORMAT'), 'utf8')).toBe('robustmq data 1\n');
+      expect(await readFile(join(folder, 'data/FORMAT'), 'utf8')).toBe('robustmq data 2\n');
     }));
 
   test.each([
-    ['a newer format', 'robustmq data 2\n', 'FORMAT_TOO_NEW'],
+    ['a newer format', 'robustmq data 3\n', 'FORMAT_TOO_NEW'],
     ['a damaged format', 'robustmq da', 'CORRUPT'],
     ['an empty format', '', 'CORRUPT'],
     ['a format that is garbage', '\0\0\xff', 'CORRUPT'],

@@ -1,5 +1,4 @@
 import type { Nodes } from '../../broker.ts';
-import { isStorageError } from '../../runtime/errors.ts';
 import { MTU_PROBE } from './mtu-probe.ts';
 
 const SERVICE = 'cluster.ping';
@@ -10,7 +9,7 @@ const EMPTY = new Uint8Array(0);
 /** What a node says about itself when it answers a ping. */
 interface Answer {
   hasMeta: boolean;
-  /** Its own pings to the caller fail. Earlier releases omit this. */
+  /** Its own pings to the caller fail. */
   cannotReachCaller: boolean;
 }
 
@@ -76,9 +75,7 @@ export class LinkWatch {
       link.missed = 0;
       link.hasMeta = answer[0] === 1;
       link.cannotReachCaller = answer[1] === 1;
-    } catch (error) {
-      // an earlier release has no such service, but it has answered
-      if (isStorageError(error, 'NOT_SUPPORTED')) link.missed = 0;
+    } catch {
       link.hasMeta = false;
     } finally {
       link.hasFailed = link.missed > 0;

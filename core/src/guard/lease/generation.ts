@@ -20,7 +20,7 @@ export interface Generation {
   readonly takeovers?: number | undefined;
   /** The places of the holders. A copy can add its own to its Meta, but not to a store that refuses writes. */
   readonly places?: readonly string[];
-  /** Its place among the numbered generations. Release 0.1.2 writes neither this nor the next two. */
+  /** Its place among the numbered generations. A store that has only the plain name lacks this and the next two. */
   readonly slot?: number;
   /** How far the removal of old slots has come. */
   readonly cleared?: number;
@@ -63,7 +63,7 @@ export interface Holder {
   readonly state: 'waiting' | 'running' | 'stopped';
 }
 
-/** Its own history is that of the plain name, as in release 0.1.2. */
+/** Its own history is that of the plain name. */
 export interface LeaseRow extends History {
   readonly number: number;
   /** The wall time of the latest generation, in ms. */

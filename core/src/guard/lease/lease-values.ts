@@ -5,8 +5,10 @@
  *     generation-SLOT   the owner writes the next one at its start and stop, after changes, and in answer to a claim
  *     claim-NUMBER      written by a process that cannot tell whether the last owner is still running
  *
- * Release 0.1.2 knows only the plain names `generation` and `claim`, which it overwrites. They are read too, but
- * written rarely, and nothing depends on such a write.
+ * Two values with plain names are overwritten, but rarely, and nothing depends on such a write:
+ *
+ *     generation        says where to look for the newest slot after an expiry rule has removed the old ones
+ *     claim             its absence shows that the store was emptied; the owner answers a change like a claim
  */
 import type { StorageError } from '../../runtime/errors.ts';
 import { type Generation, parseGeneration, type StoredGenerations } from './generation.ts';

@@ -15,10 +15,9 @@ export async function runningOwner(
   const stored = await values.generations();
   const before = newestOf(stored.plain, stored.numbered);
   if (before === undefined || before.isReleased) return undefined;
-  // an owner of release 0.1.2 looks only at the plain claim
-  const isAsked = await values.putPlain('claim', world.random.uuid());
-  if (before.claim !== undefined) await values.putClaim(before.claim, world.random.uuid());
-  else if (!isAsked) await store.put('claim', Buffer.from(world.random.uuid()));
+  await (before.claim === undefined
+    ? store.put('claim', Buffer.from(world.random.uuid()))
+    : values.putClaim(before.claim, world.random.uuid()));
   for (let count = 0; count < READS; count++) {
     await sleep(world, before.pollMs / 10);
     const { plain, numbered } = await values.generations();

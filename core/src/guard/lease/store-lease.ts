@@ -26,8 +26,6 @@ export interface LeaseOptions extends Omit<Holder, 'state'> {
   readonly host: string;
   /** Wall time in ms. A store whose generation is older may be taken over. */
   readonly takeOverBefore?: number | undefined;
-  /** Whether the cluster has a node that knows only the plain names. */
-  hasOlderNode?(): Promise<boolean>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -62,7 +60,7 @@ const CHECK_VALID = 1.5;
 const CLAIM_WAIT = 2.5;
 const MAX_CLOCK_SKEW_MS = 60_000;
 const RELEASE_TIMEOUT_MS = 2000;
-/** A store that refuses the plain generation this often would refuse release 0.1.2 too. */
+/** A store that refuses the plain generation this often accepts no overwrites. */
 const PLAIN_ATTEMPTS = 3;
 
 export class StoreLease {
@@ -83,7 +81,7 @@ export class StoreLease {
   #answeredClaim: string | undefined;
   /** The number of the claim that the store's generation named then. */
   #namedClaim = Infinity;
-  /** Release 0.1.2 is shown each start and stop, and the answer to its claim. */
+  /** The plain generation is written at each start and stop, and when the plain claim has changed. */
   #plainAttempts = PLAIN_ATTEMPTS;
   #hasChanges = false;
   /** The monotonic start of the first poll since the last successful one. */
@@ -268,13 +266,8 @@ export class StoreLease {
     const admitted = this.#changed.until(
       () => this.#isAdmitted(this.#row) || this.#isHeld || this.#ended !== undefined,
     );
-    let hasPlainClaim = false;
-    for (let until = clock.monotonic() + waitMs; clock.monotonic() < until; await this.#ownGenerations(taken)) {
-      // an owner of release 0.1.2 looks only there, and cannot own a store that keeps refusing this write
-      if (!hasPlainClaim && (await this.#values.putPlain('claim', random.uuid())))
-        [hasPlainClaim, until] = [true, clock.monotonic() + waitMs];
+    for (const until = clock.monotonic() + waitMs; clock.monotonic() < until; await this.#ownGenerations(taken))
       if (await settlesWithin(clock, waitMs / 10, admitted)) return false;
-    }
     return true;
   }
 
@@ -336,7 +329,7 @@ export class StoreLease {
     this.#hasChanges = false;
     try {
       const isMissing = stored.plain === undefined || stored.numbered === undefined;
-      const isPlain = this.#plainAttempts > 0 || isMissing || (await this.#options.hasOlderNode?.()) === true;
+      const isPlain = this.#plainAttempts > 0 || isMissing;
       const row = await this.#change((before) => {
         const next = advanced({ ...edit(before), at }, stored, { token, isPlain, claim });
         return withHolder(withWaitingAdmitted(next), { node, place, state });

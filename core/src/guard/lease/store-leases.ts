@@ -12,7 +12,7 @@ export interface LeaseContext {
   readonly storeLeases?: StoreLeases;
 }
 
-/** The snapshots of all releases leave out this prefix. */
+/** Snapshots leave out this prefix. */
 const LEASES = 'cluster/stores/';
 
 /** The leases of one node. */

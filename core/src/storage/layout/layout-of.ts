@@ -29,7 +29,13 @@ export async function layoutOf(logs: readonly ShardLog[], query: LayoutQuery, pa
     else report.unavailableShards++;
     if (isListed && isOpen) report.shards.push(await pace.run(listShard(log, query.segments)));
     else if (isListed)
-      report.shards.push({ index, error: log.error?.message ?? 'The shard is not open', blocks: [], segmentCount: 0 });
+      report.shards.push({
+        index,
+        error: log.error?.message ?? 'The shard is not open',
+        blocks: [],
+        segmentCount: 0,
+        liveCount: 0,
+      });
     const { failure } = log.part(Moves);
     if (failure !== undefined) report.failure = { to: failure.to, ...errorToJson(failure.error) };
     await pace.turn();

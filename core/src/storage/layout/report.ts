@@ -48,9 +48,9 @@ export interface InstanceLayout {
 export interface NextStep extends Amount {
   /**
    * `move` and `delete` are in the future, and `waiting-move` and `waiting-delete` are due. `held`: past retention, but
-   * a pin keeps them. `uncompacted`: a node of an earlier release archives them only after compaction.
+   * a pin keeps them.
    */
-  readonly kind: 'move' | 'delete' | 'waiting-move' | 'waiting-delete' | 'held' | 'uncompacted';
+  readonly kind: 'move' | 'delete' | 'waiting-move' | 'waiting-delete' | 'held';
   readonly to?: string | undefined;
   /** When the first of the segments is or was due, if a time decides it. */
   readonly at?: number | undefined;
@@ -65,8 +65,8 @@ export interface ShardLayout {
   readonly blocks: readonly { readonly instance: string; readonly bytes: number }[];
   /** The length of the list of segments, which includes local copies and empty, lost and deleted segments. */
   readonly segmentCount: number;
-  /** The segments that `InstanceLayout.segments` counts. Older nodes do not send it. */
-  readonly liveCount?: number;
+  /** The segments that `InstanceLayout.segments` counts. */
+  readonly liveCount: number;
   /** Only for the shard that the query names. */
   readonly segments?: readonly SegmentInfo[];
 }

@@ -17,7 +17,6 @@ export class Installation extends YearCluster {
   without?: 'leases' | 'resume';
   readonly #place = this.random.uuid();
   host = 'one';
-  Leases = StoreLeases;
   /** If set, a node without the disk `hot` runs the takeover, and calls this before each request for that disk. */
   beforeRemoteCall?: () => void;
   /** By segment id, the changes that rebuild it on a copy of the disk. */
@@ -68,7 +67,7 @@ export class Installation extends YearCluster {
     const extend = (world) =>
       this.without === 'leases'
         ? world
-        : { ...world, storeLeases: new this.Leases({ ...world, node, place, host: this.host, takeOverBefore }) };
+        : { ...world, storeLeases: new StoreLeases({ ...world, node, place, host: this.host, takeOverBefore }) };
     const prepare = async ({ engines }, world) => {
       const resume = async (takeovers) => {
         if (this.without === 'resume') return;

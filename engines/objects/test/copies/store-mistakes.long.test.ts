@@ -3,10 +3,9 @@
  * Its topic loses nothing that the bucket has kept, no other topic ever stops, and a warning comes before any outage.
  */
 import { encodeBatch, StorageError } from '@robustmq/core';
-import { StoreLeases, settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal';
 import { SeededRandom } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
-import { StoreLeases as OldLeases } from '../../../../core/test/lease/release-0.1.2/store-leases.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { cases, seed } from '../../../../test/support/seeds.ts';
 import { BUCKET_RULES, impose } from '../support/bucket-rules.ts';
@@ -29,16 +28,11 @@ describe.each(['no rule', ...Object.keys(BUCKET_RULES)])('a bucket with %s', (ru
   test.each(SEEDS)('costs only what is on it (seed %i)', (one) => simulate(one, rule), 5 * MINUTE);
 });
 
-test('the simulation fails with the leases of release 0.1.2', async () => {
-  await expect(simulate(seed, 'write-once', OldLeases)).rejects.toThrow(/^direct takes a record/);
-});
-
-async function simulate(seed, rule, Leases = StoreLeases) {
+async function simulate(seed, rule) {
   const random = new SeededRandom(seed);
   const pick = (all) => all[Math.floor(random.next() * all.length)];
   const site = Object.assign(new Installation(random, { warm: 'objects', cold: 'objects' }), {
     size: seed % 3 === 0 ? 3 : 1,
-    Leases,
   });
   const { clock } = site;
   const { bucket } = site.stores.get('warm');

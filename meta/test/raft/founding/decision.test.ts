@@ -61,18 +61,11 @@ it('a node whose join was interrupted does not take its own row for a former sel
   expect(node('b').decide([member({ members }), empty('b'), silent], LATER)).toEqual({ kind: 'join', at: 'a:1' });
 });
 
-it('a node asks a member of this release to replace its former self, unless node.id names that', () => {
+it('a node asks a member to replace its former self, unless node.id names that', () => {
   const members = [{ id: 7, address: 'a:1', disk: 'lost' }];
-  const older = member({ members, commit: 6 });
-  const answers = [empty('a'), older, member({ members, canReplace: true })];
+  const answers = [empty('a'), silent, member({ members })];
   expect(node('a').decide(answers, LATER)).toEqual({ kind: 'join', at: 'c:1' });
-  expect(node('a').decide([empty('a'), older, older], LATER)).toEqual(waits('older release'));
   expect(node('a', { nodeId: 7 }).decide(answers, LATER)).toEqual(waits('Unset node.id'));
-});
-
-it('a node prefers a member that limits replacements to one of c070b21f', () => {
-  const answers = [empty('a'), member({ canReplace: true, commit: 6 }), member({ canReplace: true, replaced: [] })];
-  expect(node('a').decide(answers, LATER)).toEqual({ kind: 'join', at: 'c:1' });
 });
 
 it('a replaced directory rejoins only at its address, and while its successor is a member', () => {

@@ -1,5 +1,6 @@
 import { buildName } from '../../build-name.ts';
 import type { MemoryStatus } from '../../memory/memory-account.ts';
+import { formatText } from '../../node/format-text.ts';
 import { type NodeStatus, problemText } from '../../node/readiness.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Command, EXIT, JSON_FLAG } from '../command.ts';
@@ -20,6 +21,7 @@ function describe(state: NodeStatus): string {
   const lines = [
     `${state.ready ? 'ready' : `NOT READY (${state.phase})`}, version ${buildName(state)}, pid ${state.pid}, up ${Math.round(state.uptimeMs / 1000)} s`,
     `data       ${state.data}`,
+    ...(state.format === undefined ? [] : [`format     ${formatText(state.format)}`]),
     ...state.listeners.map(({ protocol, host, port }) => `${protocol.padEnd(10)} ${host}:${port}`),
     ...state.engines.map(
       ({ instance, use, health }) =>

@@ -9,9 +9,9 @@ import { objectSchema } from '../../admin/object-schema.ts';
 import { documented } from '../../admin/openapi.ts';
 import { CLUSTER } from '../../admin/paths.ts';
 import { SharedResult } from '../../admin/shared-result.ts';
+import { type FormatStatus, NodeFormat } from '../../node/node-format.ts';
 import type { NodeFeature } from '../../node/node-parts.ts';
 import type { Problem } from '../../node/readiness.ts';
-import { FeatureFence } from '../rollback/feature-fence.ts';
 import { findTopic } from '../topics/topic-routes.ts';
 import { type ClusterSummary, clusterSummary } from './cluster-summary.ts';
 import { addMetaMetrics } from './metrics.ts';
@@ -19,13 +19,13 @@ import { addMetaMetrics } from './metrics.ts';
 export interface ClusterJson extends ClusterStatus {
   /** The node that served this request. */
   readonly asked: number;
-  /** The recorded features, which every node must have. Earlier releases omit this. */
-  readonly features?: readonly string[];
+  /** Absent in the answer of a node that knows only format 1. */
+  readonly format?: FormatStatus;
   /** Present when the nodes store the metadata themselves. */
   readonly meta?: Pick<MemberStatus, 'leader' | 'members' | 'silentMs'>;
 }
 
-export type ClusterSummaryJson = ClusterSummary & Pick<ClusterJson, 'asked' | 'features' | 'meta'>;
+export type ClusterSummaryJson = ClusterSummary & Pick<ClusterJson, 'asked' | 'format' | 'meta'>;
 
 /** Request body schemas, used for validation and in the OpenAPI document. */
 const DRAIN_NODE = objectSchema([], { force: { type: 'boolean' }, decommission: { type: 'boolean' } });
@@ -89,7 +89,7 @@ function clusterRoutes(app: FastifyInstance, context: AdminContext): void {
     return {
       asked: context.status().nodeId,
       ...status,
-      features: Object.keys(context.services.get(FeatureFence).used).sort(),
+      format: context.services.get(NodeFormat).status(),
       ...(leader !== undefined && members && silentMs !== undefined && { meta: { leader, members, silentMs } }),
     };
   };
@@ -116,12 +116,12 @@ function clusterRoutes(app: FastifyInstance, context: AdminContext): void {
     }),
     async (request): Promise<ClusterSummaryJson> => {
       allow(request, 'describe');
-      const { asked, features, meta, ...status } = await sharedStatus.get();
+      const { asked, format, meta, ...status } = await sharedStatus.get();
       const summary = clusterSummary(status, {
         mayDescribe: (name) => mayDo(request, 'describe', { type: 'topic', name }),
         visible: (text) => withoutHiddenTopics(request, context.storage(), text),
       });
-      return { asked, ...summary, ...(features && { features }), ...(meta && { meta }) };
+      return { asked, ...summary, ...(format && { format }), ...(meta && { meta }) };
     },
   );
 

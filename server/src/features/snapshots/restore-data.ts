@@ -12,7 +12,7 @@ import {
   TopicUsage,
 } from '@robustmq/core';
 import type { Config, ConfiguredEngine } from '@robustmq/core/config';
-import type { FormatBarrierContext } from '@robustmq/core/internal';
+import { FIRST_FORMAT, raiseFormat } from '@robustmq/core/internal';
 import { type Continuation, discardingInstance, dryRunSnapshot } from '@robustmq/core/internal/snapshot';
 import { notEmpty, type RestoreSnapshotOptions, restoreSnapshot, type TopicRestored } from '@robustmq/core/snapshot';
 import { type LevelMeta, openEtcdMeta, openLevelMeta } from '@robustmq/meta';
@@ -20,9 +20,6 @@ import { SYSTEM_DEPENDENCIES } from '../../cli/system-dependencies.ts';
 import { checkDataDirectory, openDataDirectory } from '../../node/data-directory.ts';
 import { openEngine } from '../../node/open-engine.ts';
 import { recordRestoredEngine } from '../../plugins/owners.ts';
-
-/** The snapshot may use features that older releases lack. The node records them when it first starts. */
-const RAISED_BARRIER: FormatBarrierContext = { formatBarrier: { isRaised: true, onRaise: () => () => {} } };
 
 /** A directory with one of these entries has been used by a node. It is refused before anything in it is opened. */
 const NODE_MARKERS = ['CLUSTER', 'raft', 'DISPOSABLE'];
@@ -45,10 +42,14 @@ export async function restoreData(config: Config, options: Options): Promise<Top
     const usage = new TopicUsage(noopMetrics, () => []);
     const open = async (engine: ConfiguredEngine, isAdopted: boolean): Promise<OpenEngineInstance> => {
       if (isAdopted) await recordRestoredEngine(meta, systemRandom, engine);
-      return await openEngine(engine, data, { ...common, ...RAISED_BARRIER }, usage);
+      return await openEngine(engine, data, common, usage);
     };
     try {
-      return await restoreSnapshot({ ...(await coreOptions(config, options, engines, open)), meta });
+      const { format = FIRST_FORMAT } = options.manifest;
+      await data.raiseFormat(format);
+      const restored = await restoreSnapshot({ ...(await coreOptions(config, options, engines, open)), meta });
+      await raiseFormat(common, format);
+      return restored;
     } finally {
       await Promise.allSettled([...engines.values()].map((engine) => engine.close()));
       await meta.close();

@@ -89,7 +89,7 @@ export function layoutRoutes(app: FastifyInstance, context: AdminContext): void 
       const listed = new Map(reports.flatMap(({ shards }) => shards).map((one) => [one.index, one]));
       const shards = Array.from({ length: Math.max(0, end - start) }, (_, at) => {
         const index = start + at;
-        const missing = { index, error: 'Its owner did not report it', blocks: [], segmentCount: 0 };
+        const missing = { index, error: 'Its owner did not report it', blocks: [], segmentCount: 0, liveCount: 0 };
         return { ...(listed.get(index) ?? missing), owner: storage.ownerOf(topic, index).node };
       });
       return {

@@ -33,27 +33,24 @@ test('a move, a tier or a rule warns of an engine that may not hold the batches 
     storage.setPolicy((await configIn(folder, [...SETS, rules])).policy);
     expect(logger.lines.filter((line) => line.includes(LIMIT))).toHaveLength(2);
     expect(warned().sort()).toEqual(['large', 'small']);
-    expect((await command(['rollback', 'check', '0.1.1'], { node })).out).toContain('Nothing blocks');
   });
 });
 
-test('split values and trims in place block a rollback to 0.1.1', () => {
+test('retention trims split values in place while the store is full', () => {
   const store = new MemoryStore({ maxValueBytes: 8000 });
   const logger = recordingLogger();
   stores.set('split', store);
   return withNode(
     { sets: [SETS[1], `engines.split={ use: ${ENGINE}, path: split }`], world: { logger } },
     async (node) => {
-      const check = async () => (await command(['rollback', 'check', '0.1.1'], { node })).out;
       const write = (shard) =>
         shard.append([encodeBatch([{ timestamp: Date.now(), key: null, value: Buffer.alloc(20_000) }])]);
       const [shard] = node.storage.shards(await node.storage.createTopic('t', { overrides: { engine: 'split' } }));
       for (let i = 0; i < 4; i++) await write(shard);
-      await expect.poll(check).toMatch(/split-values\s+used by\s+instance split/);
       store.hasRoom = async () => false;
       await expect(write(shard)).rejects.toMatchObject({ code: 'DISK_FULL' });
       await node.storage.alterTopic('t', { retention: { bytes: 50_000 } });
-      await expect.poll(check, { timeout: 30_000 }).toMatch(/trims-in-place\s+used by\s+topic t/);
+      await expect.poll(async () => (await shard.offsets()).logStart, { timeout: 30_000 }).toBe(1);
       await node.storage.alterTopic('t', { retention: { bytes: 10_000 } });
       await expect.poll(async () => (await shard.offsets()).logStart, { timeout: 30_000 }).toBe(3);
       expect(logger.lines.join()).not.toMatch(/CORRUPT|damaged|upkeep/);

@@ -1,5 +1,4 @@
 import { join } from 'node:path';
-import { readUsedFeatures } from '@robustmq/core/internal';
 import { expect, test } from 'vitest';
 import { at, committedOf, marker, mirrorOn } from '../../../../core/test/mirror/source-log.ts';
 import { connectionTo, withStore } from '../../support/engine-stores.ts';
@@ -49,8 +48,7 @@ test("a snapshot restores a mirror as stopped, and a promoted topic without the 
   const half = await copyLog(old.storage, 'half');
   await half.mirrors.beginPromotion(half.topic, { id: 'p', isForced: false });
   await half.mirrors.promoteShard(half.shard);
-  const { storage, meta } = await site.restored((await site.create(old)).name);
-  await expect.poll(async () => JSON.stringify(await readUsedFeatures(meta))).toContain('mirrors');
+  const { storage } = await site.restored((await site.create(old)).name);
 
   const { shard, mirrors, topic } = await mirrorOn(storage, 'following');
   expect(topic.mirror).toMatchObject({ state: 'stopped', stop: { cause: 'restored' }, hasOwnRetention: false });

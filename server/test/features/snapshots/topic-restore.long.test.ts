@@ -115,9 +115,6 @@ test('a bucket topic is kept, shown in status and cost, and restored; --erase gi
     await run(node, 'topic restore orders --as copy');
     expect(await recordsOf(node, 'copy')).toEqual(RECORDS);
     expect(await run(node, 'topic describe copy')).toContain('only through a mapping');
-    expect((await command(['rollback', 'check', '6e520497'], { node })).out).toMatch(
-      /kept-segments|shared by restored/,
-    );
     await run(node, 'topic delete copy --erase');
     expect(await run(node, 'topic delete orders --erase --dry-run')).toMatch(/erases \d+B of records/);
     await run(node, 'topic restore orders');

@@ -1,9 +1,11 @@
 /** Formats cluster status for display. */
+
 import type { DrainProgress, ShardsOnNode, TopicSegments } from '@robustmq/core';
 import { formatUnit, hasRole, NODE_ROLES } from '@robustmq/core/internal/cli';
 import { buildName } from '../../../build-name.ts';
 import { roughSize } from '../../../cli/progress.ts';
 import { rangesText, table } from '../../../cli/table.ts';
+import { formatText } from '../../../node/format-text.ts';
 import type { ClusterJson } from '../cluster-routes.ts';
 
 /** Clock skew below this is not shown: heartbeats are sent twice a second and take time to arrive. */
@@ -76,7 +78,7 @@ export function statusText(cluster: ClusterJson): string {
   lines.push(replacementsText(cluster));
   if (cluster.disposable !== undefined)
     lines.push(`\nDisposable brokers: ${cluster.disposable.joined} joined, ${cluster.disposable.removed} removed.\n`);
-  if (cluster.features?.length) lines.push(`\nFeatures that every node needs: ${cluster.features.join(', ')}.\n`);
+  if (cluster.format !== undefined) lines.push(`\nFormat: ${formatText(cluster.format)}.\n`);
   lines.push(disksText(cluster), replicasText(cluster));
   if (moving > 0) lines.push(`\n${moving} shards are moving to another node.\n`);
   lines.push(waitingText(cluster));
