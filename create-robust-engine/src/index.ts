@@ -33,5 +33,6 @@ function nextSteps(name: string, folder: string): string {
   npm install
   npm run conformance
 
-Then read src/index.ts. For an introduction, see RobustMQ's docs/guide/8-write-an-engine.md.`;
+Then read src/index.ts. For an introduction, see "Write an engine" in RobustMQ's guide.
+robust-server --help prints where the guide is.`;
 }

@@ -9,6 +9,7 @@ import { describe, expect, test } from 'vitest';
 import { benchmarkPages } from '../../bench/docs/pages.ts';
 import { allErrors } from '../../server/src/features/registry.ts';
 import { codesInSource, filesBelow, metricNamesInSource, metricsInSource, pages, ROOT } from '../../tools/docs/docs.ts';
+import { headingsOf } from '../support/headings.ts';
 
 describe('the generated pages match the output of `npm run docs`:', async () => {
   for (const { path, text } of [...(await pages()), ...benchmarkPages()])
@@ -87,7 +88,10 @@ test('links between our own pages resolve, including their anchors', () => {
       .filter(([, target]) => !/^[a-z]+:/.test(target))
       .filter(([, target, heading]) => {
         const to = target === '' ? path : join(dirname(path), target);
-        return !existsSync(join(ROOT, to)) || (heading !== undefined && !headingsOf(pages.get(to) ?? '').has(heading));
+        return (
+          !existsSync(join(ROOT, to)) ||
+          (heading !== undefined && !headingsOf(readFileSync(join(ROOT, to), 'utf8')).has(heading))
+        );
       })
       .map(([link]) => `${path} -> ${link}`),
   );
@@ -140,9 +144,3 @@ test('every page and anchor that the source, dashboard, chart or templates name 
   );
   expect(broken).toEqual([]);
 });
-
-/** The page's heading anchors, as GitHub generates them. */
-function headingsOf(page) {
-  const headings = [...page.matchAll(/^#+ (.+)$/gm)].map(([, heading]) => heading.toLowerCase());
-  return new Set(headings.map((heading) => heading.replaceAll(/[^\p{L}\p{N}_ -]/gu, '').replaceAll(' ', '-')));
-}

@@ -8,10 +8,14 @@ import { COMMIT } from '../../server/src/commit.ts';
 import { BUNDLE, bundle } from './bundle.ts';
 import { writeCommonJsTesting } from './commonjs.ts';
 import { licensePage } from './licenses.ts';
+import { relinkPages, stageManual } from './manual.ts';
 import { type RootLayout, rootLayout } from './root-layout.ts';
+import { linkReadmeToManual, ROOT_MANUAL, restoreReadme } from './root-readme.ts';
 import { typesOfExports } from './types-versions.ts';
 
 rmSync('built', { recursive: true, force: true });
+restoreReadme();
+stageManual(ROOT_MANUAL);
 const layout = rootLayout();
 const chunks = await bundle(layout);
 const entries = new Map(chunks.filter(({ isEntry }) => isEntry).map((chunk) => [chunk.facadeModuleId ?? '', chunk]));
@@ -23,12 +27,16 @@ for (const each of layout.packages) stagePackage(each);
 for (const file of layout.entryPoints.values()) copyDeclarations(file);
 await writeCommonJsTesting();
 write('built/THIRD-PARTY.md', licensePage(chunks.flatMap(({ moduleIds }) => moduleIds.map((id) => relative('.', id)))));
+// `postpack` restores the README after `npm pack`, and npm deletes its clone of a git URL. A clone that is installed by
+// its path gets neither, so its README is left alone.
+if (process.env.npm_command === 'pack' || process.cwd().includes('/_cacache/tmp/')) linkReadmeToManual();
 
 /** Writes a package's assets, and the manifest by which programs beside the root package import `@robustmq/NAME`. */
 function stagePackage({ folder, place, manifest }: RootLayout['packages'][number]): void {
   const { name, version, license, files = [] } = manifest;
   for (const asset of files.filter((file) => !/^(!|dist$|src$)/.test(file)))
     cpSync(join(folder, asset), join(place, asset), { recursive: true });
+  relinkPages(place, folder, ROOT_MANUAL);
   const exports = Object.entries(manifest.exports ?? {}).map(([key, target]) => {
     const file = layout.entryPoints.get(name + key.slice(1));
     if (file === undefined) return [key, target];

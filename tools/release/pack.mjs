@@ -3,6 +3,7 @@
 // node_modules, so the packed manifest points to dist.
 import { execFileSync } from 'node:child_process';
 import {
+  appendFileSync,
   copyFileSync,
   cpSync,
   existsSync,
@@ -17,6 +18,7 @@ import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { COMMIT } from '../../server/src/commit.ts';
 import { COMMONJS_TESTING, writeCommonJsTesting } from './commonjs.ts';
+import { MANUAL, relinkPages, stageManual } from './manual.ts';
 import { publishedPackages } from './published.ts';
 import { typesOfExports } from './types-versions.ts';
 import { vendorMinio } from './vendor-minio.ts';
@@ -25,6 +27,8 @@ const root = JSON.parse(readFileSync('package.json', 'utf8'));
 const { GITHUB_SERVER_URL: host, GITHUB_REPOSITORY: project } = process.env;
 // npm's trusted publishing requires the repository in which the workflow runs
 const repository = host && project ? { type: 'git', url: `git+${host}/${project}.git` } : root.repository;
+
+const MANUAL_NOTE = `\nRobustMQ's manual is in the package \`@robustmq/server\`, at \`${MANUAL}/docs/README.md\`.\n`;
 
 await packAll(resolve(process.argv[2] ?? 'packed'));
 
@@ -45,18 +49,29 @@ async function packAll(out) {
 }
 
 function stagePackage(path, pkg, stage) {
-  cpSync(path, stage, { recursive: true, filter: (from) => isShipped(path, relative(path, from)) });
+  for (const entry of ['README.md', ...pkg.files.filter((file) => !file.startsWith('!'))])
+    cpSync(join(path, entry), join(stage, entry), {
+      recursive: true,
+      filter: (from) => isShipped(path, relative(path, from)),
+    });
+  if (path === 'server') {
+    stageManual(join(stage, MANUAL));
+    relinkPages(stage, path, join(stage, MANUAL));
+  } else {
+    relinkPages(stage, path);
+    appendFileSync(join(stage, 'README.md'), MANUAL_NOTE);
+  }
   copyFileSync('LICENSE', join(stage, 'LICENSE'));
   writeFileSync(join(stage, 'package.json'), `${JSON.stringify(published(pkg, path), null, 2)}\n`);
 }
 
 /**
- * Whether a file belongs in the package. Excludes tests, node_modules, and the outputs of removed sources, which the
- * build does not delete.
+ * Whether a file belongs in the package. Excludes node_modules, and the outputs of removed sources, which the build
+ * does not delete.
  */
 function isShipped(path, file) {
   const [top, ...rest] = file.split('/');
-  if (rest.includes('node_modules') || top === 'node_modules' || top === 'test') return false;
+  if (rest.includes('node_modules')) return false;
   if (top !== 'dist' || rest.length === 0 || !/\.(js|d\.ts)(\.map)?$/.test(file)) return true;
   return existsSync(join(path, 'src', rest.join('/').replace(/\.(js|d\.ts)(\.map)?$/, '.ts')));
 }
@@ -73,6 +88,7 @@ function published({ private: _private, scripts: _scripts, devDependencies: _dev
     };
   return {
     ...pkg,
+    ...(path === 'server' && { files: [...pkg.files, MANUAL] }),
     author: root.author,
     // npm's field for the commit. The server reports it.
     gitHead: COMMIT,

@@ -1,5 +1,6 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, relative } from 'node:path';
+import { MANUAL } from './manual.ts';
 
 /** The fields of a packed `package.json` that are checked. */
 export interface Manifest {
@@ -26,7 +27,8 @@ export interface Manifest {
  * Checks the package unpacked in `folder` against this project's publishing rules. Returns one sentence per violation.
  */
 export function brokenRules(folder: string, manifest: Manifest): string[] {
-  const files = filesBelow(folder);
+  // the manual mirrors the repository's folders, and its examples have paths
+  const files = filesBelow(folder).filter((file) => !file.startsWith(`${MANUAL}/`));
   return [
     ...manifestRules(manifest),
     ...entryRules(manifest, files),
@@ -97,7 +99,7 @@ function readmeRules(folder: string): string[] {
   const broken: string[] = [];
   if (!/^# \S+\n\n\S.{40}/.test(readme)) broken.push('README.md does not begin with the name and what it is');
   if (!/^(```|( {4}\S))/m.test(readme)) broken.push('README.md shows no lines that use it');
-  for (const [, target = ''] of readme.matchAll(/\]\((?!https?:|#|\.\.\/)([^)#]+)/g))
+  for (const [, target = ''] of readme.matchAll(/\]\((?!https?:|#)([^)#]+)/g))
     if (!existsSync(join(folder, target))) broken.push(`README.md links to ${target}, which is not in the package`);
   return broken;
 }

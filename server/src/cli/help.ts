@@ -4,7 +4,7 @@ import { type Command, EXIT } from './command.ts';
 const HEADING = `RobustMQ: one broker, many protocols, storage engines chosen per topic.
 
 Usage: robust-server COMMAND [flags]
-Guide: docs/guide/1-start.md in the repository`;
+Guide: docs/guide/1-start.md`;
 
 /** A test checks that this names the first word of every command, and fits 24 rows of 80 columns. */
 export const SHORT_OVERVIEW: string = `${HEADING}

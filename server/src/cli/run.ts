@@ -4,6 +4,7 @@ import { VERSION } from '../version.ts';
 import { type Command, EXIT, type Io } from './command.ts';
 import { allCommands, commandsMatching } from './commands.ts';
 import { commandHelp, overview, SHORT_OVERVIEW } from './help.ts';
+import { locatePages } from './manual.ts';
 import { findCommand, parseArguments, usage } from './parse.ts';
 
 /** Runs one command and returns its exit code. */
@@ -29,7 +30,8 @@ async function dispatch(words: readonly string[], io: Io): Promise<number> {
     const named = words.slice(1).filter((word) => !word.startsWith('-'));
     if ((await commandsMatching(named)).length > 0) return dispatch([...named, '--help'], io);
     // scripts parse the full list, so only a terminal gets the short one
-    io.out(io.isOutputTerminal && !words.includes('--all') ? SHORT_OVERVIEW : overview(await allCommands()));
+    const isShort = io.isOutputTerminal && !words.includes('--all');
+    io.out(locatePages(isShort ? SHORT_OVERVIEW : overview(await allCommands())));
     return first === undefined ? EXIT.usage : EXIT.ok;
   }
   const found = findCommand(words, await commandsMatching(words));
@@ -46,7 +48,7 @@ function unknownCommand(words: readonly string[], commands: readonly Command[], 
   const [first = '', second] = words;
   const group = commands.filter((command) => command.name.startsWith(`${first} `));
   if (group.length > 0 && (second === undefined || second.startsWith('-'))) {
-    io.out(overview(group as readonly Command[]));
+    io.out(locatePages(overview(group as readonly Command[])));
     return words.includes('--help') || words.includes('-h') ? EXIT.ok : EXIT.usage;
   }
   const given = group.length > 0 ? `${first} ${second}` : first;

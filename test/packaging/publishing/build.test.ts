@@ -1,11 +1,12 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { globSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { join, resolve } from 'node:path';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { CORE_VERSION } from '../../../core/src/runtime/version.ts';
 import { condaProgram } from '../../../tools/install/install.ts';
 import { publishedPackages } from '../../../tools/release/published.ts';
+import { exists, linksIn } from './links.ts';
 
 const OUT = 'packed/release';
 const IMAGE = 'registry.example.com/robustmq';
@@ -15,6 +16,7 @@ const release = (...flags: string[]) => spawnSync('npm', ['run', 'release', '--'
 const run = (program: string, ...args: string[]) => execFileSync(program, args, { cwd: OUT, encoding: 'utf8' });
 const manifestIn = (tarball: string) => JSON.parse(run('tar', '-xOzf', tarball, 'package/package.json'));
 const nameIn = (tarball: string) => manifestIn(tarball).name;
+const readme = readFileSync('README.md', 'utf8');
 
 beforeAll(() => {
   const { status, stdout, stderr } = release('--image', IMAGE);
@@ -79,5 +81,57 @@ test('a tag of another version is refused', () => {
   expect(release('--tag', 'v0.0.1')).toMatchObject({
     status: 1,
     stderr: expect.stringContaining(`Use the tag v${CORE_VERSION}`),
+  });
+});
+
+describe('the installed manual:', () => {
+  // inside the repository, so that the commands find their libraries
+  const project = resolve('packed/project');
+  const placeOf = (name: string) => join(project, 'node_modules', name);
+  const names = ['robustmq', ...manifests.map(({ name }) => name)];
+
+  beforeAll(() => {
+    for (const name of names) {
+      const tarball = `${name.replace('@', '').replace('/', '-')}-${CORE_VERSION}.tgz`;
+      mkdirSync(placeOf(name), { recursive: true });
+      run('tar', '-xzf', tarball, '-C', placeOf(name), '--strip-components=1');
+    }
+    return () => rmSync(project, { recursive: true });
+  });
+
+  test.each(names)('every link and anchor in %s resolves inside the package', (name) => {
+    expect(linksIn(placeOf(name)).filter(({ resolves }) => !resolves)).toEqual([]);
+  });
+
+  test("the root package's README keeps all its links, and packing leaves the repository's unchanged", () => {
+    const packed = readFileSync(join(placeOf('robustmq'), 'README.md'), 'utf8');
+    expect(packed.replaceAll('](built/manual/', '](')).toBe(readme);
+    expect(readFileSync('README.md', 'utf8')).toBe(readme);
+  });
+
+  describe.each([
+    ['robustmq', 'built/manual', 'built/server/bin/robust-server.js'],
+    ['@robustmq/server', 'manual', 'bin/robust-server.js'],
+  ])('%s', (name, manual, command) => {
+    const folder = join(placeOf(name), manual);
+
+    test('has every page of docs/, with links between them', () => {
+      const pagesIn = (cwd: string) => globSync('docs/**/*.md', { cwd }).toSorted();
+      expect(pagesIn(folder)).toEqual(pagesIn('.'));
+      expect(linksIn(folder).map(({ link }) => link)).toContain('docs/README.md -> guide/1-start.md');
+    });
+
+    test.each([['--help'], ['topic --help'], ['explain'], ['explain --json']])('%s names pages that exist', (words) => {
+      for (const cwd of [project, tmpdir()]) {
+        const args = [join(placeOf(name), command), ...words.split(' ')];
+        const output = execFileSync(process.execPath, args, { cwd, encoding: 'utf8' });
+        const hints = [...output.matchAll(/([^\s"]*docs\/\S+\.md)(?:#([\w-]+))?/g)];
+        expect(hints).not.toEqual([]);
+        for (const [hint, path, anchor] of hints) {
+          expect(resolve(cwd, path)).toContain(folder);
+          expect(exists(resolve(cwd, path), anchor), hint).toBe(true);
+        }
+      }
+    });
   });
 });

@@ -1,13 +1,14 @@
 import { didYouMean, RobustError } from '@robustmq/core/internal/cli';
 import { allErrors } from '../../features/registry.ts';
 import { type Command, EXIT, JSON_FLAG } from '../command.ts';
+import { locatePages } from '../manual.ts';
 
 export const explain: Command = {
   name: 'explain',
   summary: 'Explain an error code: what it means and what to do',
   operands: '[CODE]',
   flags: { json: JSON_FLAG },
-  notes: ['Without CODE, lists all codes. docs/metrics-and-errors.md has the same text.'],
+  notes: ['Without CODE, lists all codes.'],
   async run({ operands, flags, io }) {
     const errors = await allErrors();
     const [code] = operands;
@@ -21,10 +22,11 @@ export const explain: Command = {
       );
     }
     const shown = known === undefined ? errors : { [code?.toUpperCase() ?? '']: known };
-    if (flags.has('json')) io.out(`${JSON.stringify(shown)}\n`);
+    if (flags.has('json'))
+      io.out(`${JSON.stringify(shown, (key, value) => (key === 'todo' ? locatePages(value) : value))}\n`);
     else
       for (const [name, { means, todo }] of Object.entries(shown))
-        io.out(`${name}\n  ${means}\n  What to do: ${todo}\n`);
+        io.out(`${name}\n  ${means}\n  What to do: ${locatePages(todo)}\n`);
     return EXIT.ok;
   },
 };
