@@ -1,5 +1,6 @@
 import { fillSections, type Page } from '../../tools/docs/generated-page.ts';
 import { readResults } from '../peers/figures/results.ts';
+import { catalogSections } from './catalog.ts';
 import { chartOf } from './chart.ts';
 import { figureSections } from './figures.ts';
 import { headlineTable } from './headline.ts';
@@ -14,5 +15,6 @@ export function benchmarkPages(): readonly Page[] {
     },
     { path: 'README.md', text: fillSections('README.md', { figures: headlineTable(results) }) },
     { path: 'docs/reference/peers.svg', text: chartOf(results) },
+    { path: 'bench/README.md', text: fillSections('bench/README.md', catalogSections()) },
   ];
 }

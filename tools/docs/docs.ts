@@ -16,6 +16,7 @@ import { isPathSchema } from '@robustmq/core/internal/config';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '@robustmq/server';
 import { allErrors } from '../../server/src/features/registry.ts';
 import { fillSections, type Page } from './generated-page.ts';
+import { suitesTable } from './suites.ts';
 
 export const ROOT: string = join(import.meta.dirname, '../..');
 
@@ -35,6 +36,7 @@ export async function pages(): Promise<readonly Page[]> {
       path: 'docs/metrics-and-errors.md',
       text: fillSections('docs/metrics-and-errors.md', { metrics: metricsTable(), errors: errorsExplained() }),
     },
+    { path: 'test/README.md', text: fillSections('test/README.md', { suites: suitesTable() }) },
   ];
 }
 

@@ -1,7 +1,9 @@
-/** The targets of `npm test -- NAME`. `tools/ci.ts` uses the same names. */
+/** The targets of `npm test -- NAME`. `tools/ci.ts` uses the same names, and `npm run docs` lists them. */
 
 export interface Part {
   readonly what: string;
+  /** Flags, variables and requirements for the table in test/README.md, as Markdown. */
+  readonly notes?: string;
   /** What to install first: see install.ts. */
   readonly needs?: readonly string[];
   /**
@@ -68,16 +70,19 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   mutants: {
     what: 'the conformance suite catches each engine with an injected bug',
+    notes: '`--quick` takes ten minutes, and `--quick --some 50 --sample 4` one to two',
     inputs: ['core', 'conformance', ...LOCAL_ENGINES, 'docs'],
     run: 'node tools/suites/mutants.ts',
   },
   crash: {
     what: 'kill -9 of a node under load loses nothing acknowledged',
+    notes: '`--alter` changes engines, `--power-cut` discards unsynced writes (as root), and `--tls` uses TLS',
     inputs: [...NODE, ...amqp, ...rocketmq, 'test/faults/chaos', 'test/faults/crash'],
     run: 'node test/faults/crash/rounds.ts',
   },
   chaos: {
     what: 'three nodes lose nothing to kills, partitions, bad disks and power cuts',
+    notes: 'See [its README](faults/chaos/README.md). Partitions, full disks and power cuts need root',
     needs: ['chaos'],
     inputs: [...NODE, ...amqp, ...rocketmq, ...s3, 'test/faults/chaos', 'test/faults/crash'],
     run: 'node test/faults/chaos/run.ts',
@@ -90,6 +95,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   upgrade: {
     what: 'a rolling upgrade from the last release, under load, loses nothing, and that release then refuses the cluster',
+    notes: 'Needs the git history, so not a shallow clone',
     needs: ['release acb6e1c88'],
     inputs: [
       ...PRODUCT,
@@ -103,6 +109,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   helm: {
     what: 'the Helm chart on a real Kubernetes control plane, with its pods run as processes; needs root',
+    notes: '`values`, `plain`, `tls`, `resize`, `restore` or `upgrade` selects one part',
     needs: ['commands kcat mosquitto_pub openssl ip', 'kubernetes', 'release acb6e1c88'],
     inputs: [
       ...PRODUCT,
@@ -117,12 +124,14 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   'crash-cluster': {
     what: 'transactions, AMQP, RocketMQ and delayed messages on three nodes, each killed and paused',
+    notes:
+      '`--only transactions` runs one load. To simulate it: `SEEDS=1-200 npm test -- test/faults/crash/transactions`',
     inputs: [...NODE, ...amqp, ...rocketmq, 'test/faults/crash'],
     run: CRASH_CLUSTER,
   },
   'crash-amqp': { what: "only AMQP's part of crash-cluster", run: `${CRASH_CLUSTER} --only amqp` },
-  'crash-rocketmq': { what: "only RocketMQ's part", run: `${CRASH_CLUSTER} --only rocketmq` },
-  'crash-delayed': { what: 'only the delayed messages', run: `${CRASH_CLUSTER} --only delayed` },
+  'crash-rocketmq': { what: "only RocketMQ's part of crash-cluster", run: `${CRASH_CLUSTER} --only rocketmq` },
+  'crash-delayed': { what: 'only the delayed messages of crash-cluster', run: `${CRASH_CLUSTER} --only delayed` },
   'crash-tiers': {
     what: 'kill -9 at each step of a move between tiers, on three nodes and MinIO',
     needs: ['s3-servers minio'],
@@ -131,6 +140,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   matrix: {
     what: 'topics move live between every pair of engines',
+    notes: '`--pair s3:memory --seed S` repeats one pair',
     needs: ['s3-servers minio', 'azurite', 'hdfs', 'postgres'],
     inputs: [...NODE, 'engines', 'examples', 'test/faults/matrix', 'test/faults/crash'],
     run: 'node test/faults/matrix/run.ts',
@@ -153,6 +163,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   year: {
     what: 'a simulated year of three tiers',
+    notes: '`--seed S --weeks N` selects [a run](#the-simulated-year)',
     inputs: ['core', 'engines/objects', 'engines/memory'],
     run: 'node engines/objects/test/year/run.ts',
   },
@@ -173,6 +184,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   sim: {
     what: 'seeded simulations of nodes sharing Meta and of Raft members, also with each rule broken',
+    notes: '`--mutants` breaks each rule, to check that the simulation detects it',
     inputs: [...STORAGE],
     run: `tsc -b && node core/test/sim/run.ts`,
   },
@@ -190,6 +202,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   dashboard: {
     what: 'each dashboard task in Chromium; alerts and panels in Prometheus',
+    notes: "`ROBUST_PICTURES=docs/dashboard` takes the manual's screenshots",
     needs: ['dashboard', 'commands kcat mosquitto_pub'],
     inputs: [...PRODUCT, 'docs', 'docker', 'test/clients/dashboard', 'bench', 'test/clients/access'],
     run: 'vitest run --project dashboard',
@@ -202,18 +215,21 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   'tables-spark': {
     what: 'Spark reads the same tables, also as a stream',
+    notes: 'Installs Java 21, because Spark 4.1 does not run on 25',
     needs: ['commands mosquitto_pub', 's3-servers minio', 'azurite', 'table-readers spark'],
     inputs: [...NODE, ...amqp, ...rocketmq, ...s3, ...azure, 'tables', 'docs', 'test/clients/tables'],
     run: 'vitest run --project tables-spark',
   },
   'table-readers': {
     what: "generated schemas, records and filters in six readers of tables and Iceberg's Java library",
+    notes: 'Needs the git history. `ROBUST_TEST_SEED` sets the first seed',
     needs: ['table-readers', 'table-readers more', 'release a633bc55', 'release c070b21f'],
     inputs: [...NODE, 'tables', 'test/clients/tables', 'test/packaging/upgrade', 'test/faults/chaos'],
     run: 'vitest run --project table-readers',
   },
   'kafka-clients': {
     what: 'all features of ten Kafka clients, and invalid requests',
+    notes: '`KAFKA=apache` runs against Apache Kafka. `clients/kafka-errors/table/` explains the differences',
     needs: ['kafka-clients'],
     inputs: [
       ...NODE,
@@ -245,6 +261,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   mirror: {
     what: 'mirrors of Apache Kafka are exact on every durable engine, through kill -9 and promotion',
+    notes: '`ROBUST_TEST_ENGINES=s3,journal` selects engines',
     needs: ['kafka-clients', 'kafka 2.8', 's3-servers minio', 'azurite', 'hdfs', 'postgres'],
     inputs: [
       ...NODE,
@@ -261,18 +278,22 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   librdkafka: {
     what: "librdkafka's own tests",
+    notes:
+      'Takes `--quick`, `--apache`, `--group-protocol consumer` and `--timeout-factor N`. `exceptions.ts` explains failures',
     needs: ['kafka', 'librdkafka'],
     inputs: [...NODE, 'test/clients/librdkafka'],
     run: 'node test/clients/librdkafka/run.ts',
   },
   'mqtt-clients': {
     what: 'all features of five MQTT clients, bridges, Node-RED',
+    notes: '`MQTT=mosquitto` runs against mosquitto, whose Debian package may occupy port 1883',
     needs: ['mqtt-clients'],
     inputs: [...NODE, 'docs', 'test/clients/mqtt-clients', 'test/clients/kafka-clients'],
     run: 'vitest run --project mqtt-clients',
   },
   'amqp-clients': {
     what: 'amqplib, pika, Celery and Spring AMQP, and valid and invalid requests',
+    notes: '`AMQP=rabbitmq` or `AMQP=cluster` changes the broker. `table/differences.ts` explains the differences',
     needs: ['amqp-clients'],
     inputs: [...NODE, ...amqp, 'test/clients/amqp-clients', 'test/clients/applications', 'test/clients/kafka-clients'],
     run: 'vitest run --project amqp-clients',
@@ -291,12 +312,14 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   'rabbit-hole': {
     what: "the test suite of the Go client for RabbitMQ's management API",
+    notes: '`--only REGEXP` selects tests. `exceptions.ts` explains failures',
     needs: ['rabbit-hole-suite'],
     inputs: [...NODE, ...amqp, 'test/clients/rabbit-hole'],
     run: 'node test/clients/rabbit-hole/run.ts',
   },
   differential: {
     what: 'generated scenarios give the same results as on the original brokers, also under faults',
+    notes: 'See [its README](clients/differential/README.md)',
     needs: ['commands mosquitto', 'rabbitmq', 'rabbitmq-4', 'kafka', 'rocketmq-apache'],
     inputs: [...NODE, ...amqp, ...rocketmq, 'test/clients/differential'],
     run: 'node test/clients/differential/run.ts',
@@ -315,29 +338,34 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   'amqp-fuzz': {
     what: 'a million mutated frames of AMQP 0-9-1',
+    notes: "`--frames N --seed S` selects the frames, and `--node` uses a real node's queues",
     inputs: [...NODE, ...amqp, 'test/faults/amqp-fuzz'],
     run: 'node test/faults/amqp-fuzz/run.ts',
   },
   'amqp-suites': {
     what: 'the test suites of two AMQP clients for Go',
+    notes: '`--only REGEXP` selects tests, and `AMQP=rabbitmq` runs against RabbitMQ. `suites.ts` explains failures',
     needs: ['amqp-suites'],
     inputs: [...NODE, ...amqp, 'test/clients/amqp-suites', 'test/clients/amqp-clients', 'test/clients/applications'],
     run: 'node test/clients/amqp-suites/run.ts',
   },
   'rocketmq-clients': {
     what: "RocketMQ's clients for Node, Java (5 and 4) and Go, and mqadmin",
+    notes: '`ROCKETMQ=apache` or `ROCKETMQ=cluster` changes the broker',
     needs: ['rocketmq-clients'],
     inputs: [...NODE, ...rocketmq, 'test/clients/rocketmq-clients', 'test/clients/kafka-clients'],
     run: 'vitest run --project rocketmq-clients',
   },
   applications: {
     what: 'third-party clients and applications on three nodes, with restarts, kills and expiry',
+    notes: 'See [Applications](#applications)',
     needs: ['kafka-clients', 'mqtt-clients', 'rsyslog', 'telegraf'],
     inputs: [...NODE, 'test/clients/applications', 'test/clients/kafka-clients', 'test/clients/mqtt-clients'],
     run: 'node test/clients/applications/run.ts',
   },
   'paho-go': {
     what: "Eclipse Paho's own tests for Go",
+    notes: '`--mosquitto` runs against mosquitto',
     needs: ['paho-go'],
     inputs: [...NODE, 'test/clients/paho-go'],
     run: 'node test/clients/paho-go/run.ts',
@@ -362,6 +390,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   'mqtt-sequences': {
     what: 'MQTT packet sequences from a folder, compared byte for byte',
+    notes: 'Give the folder, or set `ROBUSTMQ_MQTT_SEQUENCES`. `--quic` plays them over QUIC',
     inputs: [...NODE, 'test/clients/mqtt-sequences', 'test/clients/quic'],
     run: 'node test/clients/mqtt-sequences/run.ts',
   },
@@ -378,11 +407,13 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   disaster: {
     what: 'the part of native that loses three nodes under load and restores them from MinIO',
+    notes: '`ROBUST_TEST_WITHIN_MS` sets `archive.within`',
     needs: ['commands kcat', 's3-servers minio'],
     run: 'vitest run --project native test/faults/native/disaster.test.ts',
   },
   backup: {
     what: 'clients of all protocols continue after three nodes are lost and restored from scheduled snapshots, twice',
+    notes: '`--every SECONDS` sets the interval between snapshots',
     needs: ['kafka-clients', 's3-servers minio', 'table-readers'],
     inputs: [
       ...NODE,
@@ -404,6 +435,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   containers: {
     what: 'MinIO, versitygw, Azurite, HDFS, PostgreSQL, Valkey and a generated engine in containers',
+    notes: 'Needs a Docker engine, or root to start one. Images that cannot be pulled are built locally',
     needs: ['s3-servers', 'hdfs', 'package-managers'],
     inputs: [...PRODUCT, 'docker', 'test/packaging/containers', 'test/packaging/installs'],
     run: 'tools/install/start-docker.sh && vitest run --project containers',
@@ -420,13 +452,14 @@ export const SUITES: Readonly<Record<string, Part>> = {
     run: "node --test --test-skip-pattern 'SHARD-(?!002)' 'examples/robust-engine-{level,sqlite}/test/*.test.ts'",
   },
   publishing: {
-    what: 'the files of npm run release, and actionlint on every workflow; publishes nothing',
+    what: 'the files of npm run release with their manual, and actionlint on every workflow; publishes nothing',
     needs: ['actionlint', 'helm'],
     inputs: [...PRODUCT, 'docs', 'docker', '.github', 'test/packaging/publishing'],
     run: 'vitest run --project publishing',
   },
   released: {
     what: 'data and engines of earlier versions work unchanged',
+    notes: 'See [its README](released/README.md)',
     needs: ['commands kcat mosquitto_pub xz'],
     inputs: [...PRODUCT, 'docker', 'test/released'],
     run: 'vitest run --project released',
@@ -454,6 +487,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   installs: {
     what: 'the root package installs and runs with npm, pnpm and Yarn',
+    notes: '`ROBUST_TEST_TARBALL` names a tarball to use instead of packing one',
     needs: ['package-managers', 's3-servers minio', 'azurite', 'commands git'],
     inputs: [...PRODUCT, 'docs', 'test/packaging/installs', 'bench'],
     run: 'vitest run --project installs',
@@ -470,6 +504,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   stryker: {
     what: 'mutation testing of the same code, one operator at a time',
+    notes: 'See [the surviving mutants](../engines/segment-store/test/README.md)',
     needs: ['stryker'],
     run: 'ROBUST_TEST_PROJECT=mutation stryker run tools/suites/stryker.config.mjs',
   },
