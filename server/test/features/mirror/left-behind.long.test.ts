@@ -201,7 +201,7 @@ test('a queue counts as not empty if the source does not tell what it has finish
   await send(channel, '', 'orders', 'waiting');
   withoutStateAnswers();
   const standby = await standbyOf(primary, 'describe cluster');
-  await expect(standby.run('mirror promote orders')).rejects.toThrow(/may not be empty.*upgrade the source/);
+  await expect(standby.run(PROMOTE)).rejects.toThrow(/may not be empty.*upgrade the source/);
 }, 120_000);
 
 test.each([
