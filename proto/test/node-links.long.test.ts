@@ -253,6 +253,15 @@ describe('Nodes', () => {
     expect(received).toMatch(/does not know the secret/);
   });
 
+  it('neither answer nor call a node that sends no claims, but answer it at an address', async () => {
+    const one = await nodes.start(1, { peerCheck: { claims: () => ({}), refusal: () => undefined } });
+    const two = await nodes.start(2);
+    for (const links of [one, two]) links.serve('echo', async (request) => request);
+    await expect(two.call(1, 'echo', bytes(''))).rejects.toThrow(/node 2 .* too old .* stop all nodes/);
+    await expect(one.call(2, 'echo', bytes(''))).rejects.toThrow(/node 2 .* too old .* stop all nodes/);
+    expect(text(await two.callAt(nodes.addresses.get(1), 'echo', bytes('hello')))).toBe('hello');
+  });
+
   it('report an incompatible protocol version', async () => {
     await nodes.start(1);
     const { host, port } = nodes.addresses.get(1);

@@ -63,8 +63,6 @@ export interface SegmentRow {
   readonly incarnation: string;
   /** The records below this offset have been removed from the segment. */
   readonly erasedTo?: number;
-  /** The engine removed them without a copy. */
-  readonly trimmedInPlace?: true;
   /** In a cluster, for a node-local engine: the node that holds the segment. */
   readonly node?: number;
   readonly state: SegmentInfo['state'];

@@ -1,5 +1,4 @@
 import { decodeRecords, encodeBatch, forEachBatch, systemClock, systemRandom } from '@robustmq/core';
-import { topicsTrimmedInPlace } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { openMemoryInstance, openNode } from '../../../core/test/storage/harness.ts';
@@ -70,7 +69,6 @@ test.each([
     await storage.alterTopic('t', { retention: { bytes: kept * RECORD_BYTES } });
     await expect.poll(storedRecords, POLL).toBe(kept);
     await storage.close();
-    expect(await topicsTrimmedInPlace(meta)).toEqual([topic.id]);
     spy.mockRestore();
     storage = await open();
     await expect
@@ -118,6 +116,5 @@ test('a transaction that is open when the store fills can commit, and is then tr
   await shard.endTransaction({ producerId: 1, producerEpoch: 0, outcome: 'commit' });
   expect((await shard.offsets()).lastStable).toBe(4);
   await storage.alterTopic('t', { retention: { bytes: RECORD_BYTES } });
-  await expect.poll(() => topicsTrimmedInPlace(meta), POLL).toEqual([shard.topic.id]);
-  expect(store.entries.filter(([, value]) => value.length > RECORD_BYTES)).toHaveLength(1);
+  await expect.poll(() => store.entries.filter(([, value]) => value.length > RECORD_BYTES), POLL).toHaveLength(1);
 });

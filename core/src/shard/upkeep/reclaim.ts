@@ -3,9 +3,7 @@
  * segments, and on a full disk no append will ever complete the open one or push the oldest one out.
  */
 
-import { CHAINS, type SegmentRow, SegmentStats, segmentCodec } from '../../chain/chain.ts';
-import type { Meta } from '../../meta/port.ts';
-import { rowsOf } from '../../meta/rows-of.ts';
+import { type SegmentRow, SegmentStats } from '../../chain/chain.ts';
 import type { LogView } from '../log-view.ts';
 import { isPinned, pinnedFrom } from '../pins.ts';
 import { useSegment } from '../read/reading.ts';
@@ -45,16 +43,6 @@ export async function reclaimOldest(log: LogView): Promise<void> {
   else if (fitsReserve(log, row)) await replace(log, row, { mayUseReserve: true });
 }
 
-/** The ids of the topics with a segment that its engine has trimmed without a copy. */
-export async function topicsTrimmedInPlace(meta: Meta): Promise<string[]> {
-  const ids = new Set<string>();
-  for await (const { key, value } of rowsOf(meta, CHAINS)) {
-    const { trimmedInPlace, state } = segmentCodec.decode(value, key);
-    if (trimmedInPlace && state === 'SEALED') ids.add(key.split('/')[1] ?? '');
-  }
-  return [...ids];
-}
-
 function canDiscard(log: LogView, { instance }: Extent): boolean {
   return log.environment.engines.get(instance)?.engine.discardTrimmed !== undefined;
 }
@@ -68,19 +56,15 @@ async function discardTrimmed(log: LogView, row: SegmentRow): Promise<void> {
   const state = await stateAt(log, row, offset);
   const { appendMaxTs: _, ...stats } = (await statsFrom(log, row, offset)).fields();
   await log.own();
-  const update = (fields: Partial<SegmentRow>): Promise<unknown> =>
-    log.change(() => {
-      const current = log.rows.find(({ id }) => id === row.id);
-      return current && { puts: [{ ...current, ...fields }] };
-    });
-  // recorded first, so that `rollback check` finds it after a crash
-  if (!row.trimmedInPlace) await update({ trimmedInPlace: true });
   // the cached reader may be the segment's writer, whose guard takes a gap for damage
   log.environment.readers.drop(row.id);
   await log.environment.engines
     .get(row.instance)
     ?.engine.discardTrimmed?.(row.id, { offset, state, bytes: stats.bytes });
-  await update({ ...stats, erasedTo });
+  await log.change(() => {
+    const current = log.rows.find(({ id }) => id === row.id);
+    return current && { puts: [{ ...current, ...stats, erasedTo }] };
+  });
 }
 
 function statsFrom(log: LogView, row: SegmentRow, from: number): Promise<SegmentStats> {

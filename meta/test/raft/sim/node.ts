@@ -46,8 +46,6 @@ export class Node {
   hasMetFormerCluster = false;
   wasRestored = false;
   diskId;
-  /** Like 015ad3f6, it is not checked. */
-  isOldRelease = false;
   /** Survives a crash, like the file that `MemberHost` writes. */
   readonly #progress = new PeerProgress();
   #check;
@@ -219,7 +217,6 @@ export class Node {
   /** Runs the checks of both sides, as the handshake does. */
   #connects(node, hello) {
     if (node?.member === undefined) return false;
-    if (this.isOldRelease || node.isOldRelease) return true;
     const refusal = node.#check.refusal(hello) ?? this.#check.refusal(node.#hello(this.id));
     node.#check.heard(hello, refusal);
     return refusal === undefined;

@@ -93,7 +93,6 @@ async function wipedNodeFoundsAgain(world) {
   kill([lost]);
   const wiped = new Node(lost.id, world);
   world.nodes.set(lost.id, wiped);
-  wiped.isOldRelease = world.random.next() < 0.5;
   wiped.address = lost.address;
   wiped.diskId = 'wiped';
   await wiped.prepare([lost.id]);

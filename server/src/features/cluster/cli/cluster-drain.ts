@@ -99,12 +99,10 @@ export const clusterRemove: Command = {
   },
 };
 
+type DrainedNode = NodeInCluster & Required<Pick<NodeInCluster, 'drain'>>;
+
 /** @throws ABORTED, NODE_DOWN, ROLE_MISSING, QUORUM_AT_RISK */
-async function waitUntilDrained(
-  call: Call,
-  node: number,
-  showProgress: (text: string) => void,
-): Promise<NodeInCluster> {
+async function waitUntilDrained(call: Call, node: number, showProgress: (text: string) => void): Promise<DrainedNode> {
   const { signal } = call.io;
   for (; !signal.aborted; await sleep({ clock: systemClock, signal }, POLL_MS)) {
     const cluster = await fetchCluster(call);
@@ -115,15 +113,12 @@ async function waitUntilDrained(
       });
     if (found.leaving !== 0) throwIfLastBroker(cluster, node);
     else if (found.drain !== undefined) throwIfQuorumAtRisk(node, found.drain);
-    // `drain` is undefined on an earlier release, and on any release while Meta is unavailable
-    const isDone =
-      found.drain === undefined
-        ? cluster.onlyCopies !== undefined && !cluster.replicas
-        : found.drain.canStop && found.drain.segmentsLeft === 0;
-    if (found.leaving === 0 && isDone) {
+    // `drain` is undefined while Meta is unavailable
+    const { drain } = found;
+    if (found.leaving === 0 && drain?.canStop === true && drain.segmentsLeft === 0) {
       // transfer leadership now, so that stopping the node causes no election
       if (cluster.meta?.leader === node) await new AdminClient(call).json('POST', `${CLUSTER}/leader`, {});
-      return found;
+      return { ...found, drain };
     }
     showProgress(found.drain === undefined ? `${found.leaving} shards to move` : drainText(found.drain));
   }
@@ -150,9 +145,7 @@ function throwIfQuorumAtRisk(node: number, { risks }: DrainProgress): void {
   );
 }
 
-function drainSummary({ id, shards, drain }: NodeInCluster): string {
-  if (drain === undefined)
-    return `Node ${id} is drained. The responding node runs an earlier release, which does not check the quorum: stop node ${id} only while all other nodes are up.`;
+function drainSummary({ id, shards, drain }: DrainedNode): string {
   if (!drain.isDecommission)
     return `Node ${id} can be stopped for a restart.${shards > 0 ? ` ${shards} of its shards are unavailable until it is back.` : ''} To retire it instead, add --decommission.`;
   const remove = `robust-server cluster remove ${id} --machine-is-off`;
