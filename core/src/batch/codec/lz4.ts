@@ -10,11 +10,11 @@
  *     BD:  bits 6-4 largest block: 4 is 64 KiB, 5 256 KiB, 6 1 MiB, 7 4 MiB
  *     block: length u32, bit 31 set when uncompressed | data | [checksum u32]
  */
+import { xxh32 } from '@node-rs/xxhash';
 import { compressFrameSync } from 'lz4-napi';
 import { StorageError } from '../../runtime/errors.ts';
 import { viewOf } from '../header.ts';
 import { DecodeYielder } from './decode-yielder.ts';
-import { xxh32 } from './xxh32.ts';
 
 const MAGIC = 0x184d2204;
 const UNCOMPRESSED_FLAG = 0x80000000;
