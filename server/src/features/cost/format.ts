@@ -1,3 +1,5 @@
+import prettyMilliseconds from 'pretty-ms';
+
 export function formatMoney(amount: number): string {
   return amount.toLocaleString('en-US', { minimumFractionDigits: 2, maximumFractionDigits: 2 });
 }
@@ -9,14 +11,7 @@ export function unpricedNote(prices: readonly (number | undefined)[]): string {
 
 /** Formats a duration in the largest unit that fits, rounded down. */
 export function roughDuration(ms: number): string {
-  const units = [
-    ['d', 86_400_000],
-    ['h', 3_600_000],
-    ['m', 60_000],
-    ['s', 1000],
-  ] as const;
-  const [unit, length] = units.find(([, one]) => ms >= one) ?? ['ms', 1];
-  return `${Math.floor(ms / length)}${unit}`;
+  return prettyMilliseconds(ms, { compact: true, hideYear: true });
 }
 
 export function pluralize(count: number, what: string): string {
