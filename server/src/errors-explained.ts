@@ -20,7 +20,7 @@ export const ERRORS: Explanations = {
   },
   CONFIG_ENCODING: {
     means:
-      'At the line and column in the message, the configuration file has a character that is neither UTF-8 nor UTF-16.',
+      'At the line and column in the message, the configuration file is not UTF-8, or UTF-16 with a byte-order mark.',
     todo: 'Save the file as UTF-8.',
   },
   CONFIG_SYNTAX: {
