@@ -21,7 +21,7 @@ export { compileNamePattern, type NamePattern, patternFor } from './access/name-
 export { PasswordChecks } from './access/password-checks.ts';
 export { HASH_ALGORITHMS } from './access/password-hash.ts';
 export { digestOf } from './access/rows.ts';
-export { allowsTopicName, deniesTopic, hasExclusion, reachesNamedTopic } from './access/rules.ts';
+export { allowsTopicName, deniesTopic, reachesNamedTopic } from './access/rules.ts';
 export { keysOfSalted, scramProof } from './access/scram.ts';
 export { SecretKeys } from './access/secret-keys.ts';
 export { newPassword } from './access/secrets.ts';
@@ -91,7 +91,7 @@ export { letterTopicOf, ROCKETMQ_DEAD_LETTER_PREFIX, sourceIdOfLetterTopic } fro
 export { firstRecords, mergeByAge, peekShards } from './queue/peek.ts';
 export { backlogsAt } from './queue/position-backlogs.ts';
 export { type QueueContents, QueueLookup } from './queue/queue-lookup.ts';
-export { largeQueuesOf, linkedOffsetsOf, queuesReading, unfinishedLettersOf, unknownQueue } from './queue/queues.ts';
+export { linkedOffsetsOf, queuesReading, unfinishedLettersOf, unknownQueue } from './queue/queues.ts';
 export { readRecord as readQueueRecord } from './queue/records.ts';
 export { checkQueueChanges } from './queue/settings.ts';
 export { newQueueCounters, type QueueCounters } from './queue/totals.ts';

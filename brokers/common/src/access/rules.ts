@@ -15,10 +15,6 @@ export function rulesOf({
   return operations.map((operation) => ({ ...rule, operation }));
 }
 
-export function hasExclusion({ effect, resource, name }: Rule): boolean {
-  return effect === 'allow' && resource === 'topic' && name.includes('*!');
-}
-
 /**
  * Whether an allow rule for an MQTT name also covers the topic that has this name. It must spell the name out: with a
  * wildcard or a placeholder, it covers only MQTT's own topics.

@@ -61,7 +61,6 @@ interface Commands {
    */
   list: [
     {
-      readonly onlyLarge?: boolean;
       readonly reading?: string;
       readonly needing?: readonly AskedShard[];
       readonly retriesWith?: string;
@@ -188,8 +187,6 @@ export interface RetryRequest extends Source {
 export type HeartbeatResult = Member['topics'] | 'unknown' | 'full';
 
 export interface QueueSummary {
-  /** @internal Confirms the filter of the request, which earlier releases ignore. */
-  readonly isLarge?: true;
   readonly name: string;
   readonly members: number;
   /** @internal */

@@ -94,14 +94,12 @@ export function sourcesOf(queue: Queue): Source[] {
 export function list(state: QueueState, command: CommandOf<'list'>, now: number): Step<Answer> {
   if (command.needing !== undefined) return answer(command, needsIn(state, command.needing));
   if (command.retriesWith !== undefined) return answer(command, retriesIn(state, command.retriesWith));
-  const all = command.onlyLarge ? new Set([...state.large].map(({ queue }) => queue)) : state.queues.values();
-  const queues = [...all]
+  const queues = [...state.queues.values()]
     .filter(({ starts }) => command.reading === undefined || starts.has(command.reading))
     .filter(({ id, own }) => own !== undefined && partsOf(id).kind === 'queue');
   return answer(
     command,
     queues.map((queue) => ({
-      ...(command.onlyLarge && { isLarge: true as const }),
       name: partsOf(queue.id).name,
       members: queue.members(now).size,
     })),

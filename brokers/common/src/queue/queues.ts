@@ -439,12 +439,7 @@ export class Queues {
   }
 }
 
-/** The published types leave out the members behind this function and the next three. */
-export async function largeQueuesOf(queues: Queues | undefined): Promise<string[]> {
-  const listed = (await queues?.listMatching('all', { onlyLarge: true })) ?? [];
-  return listed.flatMap(({ name, isLarge }) => (isLarge ? name : []));
-}
-
+/** The published types leave out the members behind this function and the next two. */
 export function queuesReading(queues: Queues, topicId: string): Promise<QueueSummary[]> {
   return queues.listMatching('all', { reading: topicId });
 }
