@@ -62,7 +62,7 @@ export async function readSettingsFor(
 async function readDraft({ configSchema }: EngineDefinition, file: string, cwd: string): Promise<Draft> {
   const draft = await readConfigFile(file, relative(cwd, file));
   draft.remove(['use']);
-  // the suite has no data from an earlier release to look for
+  // its issues are about a node's existing data, and the suite has none
   resolvePaths(draft, [], inferUnits(configSchema), { from: dirname(file), cwd });
   return draft;
 }

@@ -93,7 +93,7 @@ export class Census {
     );
   }
 
-  /** @returns `undefined` if no node is running, or the nodes run an earlier release */
+  /** @returns `undefined` if no node is running, or those that were asked have not opened the instance yet */
   async #ask(nodes: readonly number[], request: CensusRequest): Promise<SegmentCensus | undefined> {
     // brokers start at different nodes
     const first = this.#options.members.self.node % Math.max(1, nodes.length);

@@ -1,7 +1,6 @@
 /**
  * A copy's name is the segment id, a dot and eight random hex digits. If the segment may use the reserved space of a
- * full disk, the first digit is replaced by `r`. That way a replica still knows of this permission after a restart, and
- * older versions see an ordinary name.
+ * full disk, the first digit is replaced by `r`. That way a replica still knows of this permission after a restart.
  */
 import type { Random, SegmentId } from '@robustmq/core';
 

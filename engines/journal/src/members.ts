@@ -144,16 +144,13 @@ export class Members {
   /** The members as last read, including this node and unresponsive nodes. */
   get known(): readonly Member[] {
     const { clock, replaceAfterMs } = this.#options;
-    const allReportSpace = this.#roster.every(
-      ({ node, isJournal }) => !isJournal || this.#spaces.has(node) || this.#missingSince.has(node),
-    );
     return this.#roster.map((member) => {
       const since = this.#missingSince.get(member.node);
       if (since !== undefined)
         return { ...member, presence: clock.monotonic() - since < replaceAfterMs ? 'silent' : 'away' };
       const space = this.#spaces.get(member.node);
       if (space === undefined) return { ...member, presence: 'up' };
-      return { ...member, presence: 'up', space, isNearlyFull: allReportSpace && space.isNearlyFull };
+      return { ...member, presence: 'up', space, isNearlyFull: space.isNearlyFull };
     });
   }
 

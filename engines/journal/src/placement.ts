@@ -26,9 +26,8 @@ export interface Member extends Disk {
   readonly isUnverified?: boolean;
   /** It has replaced a member automatically, and its next boot may hide its disk. */
   readonly isUnconfirmed?: boolean;
-  /** As of its last ping. Absent for nodes of earlier releases. */
+  /** As of its last ping. Absent while it does not respond, and until it has measured its disk. */
   readonly space?: Space;
-  /** Set only while all responding nodes report their space, since nodes of earlier releases would disagree. */
   readonly isNearlyFull?: boolean;
   /** `silent`: unresponsive, but not yet replaced. `away`: unresponsive for long enough that other nodes replace it. */
   readonly presence: 'up' | 'silent' | 'away';

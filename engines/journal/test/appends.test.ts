@@ -1,4 +1,4 @@
-import { decodeNodeMessage, encodeBatch, StorageError } from '@robustmq/core';
+import { decodeNodeMessage, encodeBatch, encodeNodeMessage, StorageError } from '@robustmq/core';
 import { LocalNodes, VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
 import { AppendEncoder, decodeAppends } from '../src/replica/append-message.ts';
@@ -15,7 +15,7 @@ const batchAt = (baseOffset, bytes = 10) =>
 function connectToReplica() {
   const clock = new VirtualClock();
   const network = new LocalNodes(clock);
-  const peer = { requests: [], stored: new Map(), isOld: false, disk: Promise.resolve() };
+  const peer = { requests: [], stored: new Map(), disk: Promise.resolve() };
   serveReplica(network.of(2), 'journal', {
     async append({ copy }, _options, batches) {
       if (copy === 'fenced') throw new StorageError('FENCED', 'Term 1 is over');
@@ -27,7 +27,7 @@ function connectToReplica() {
   const call = (service, parts, options) => {
     const request = Buffer.concat(parts);
     peer.requests.push({ service, request, parts });
-    return network.of(1).call(2, peer.isOld && service !== 'journal' ? 'unknown' : service, request, options);
+    return network.of(1).call(2, service, request, options);
   };
   const remote = new RemoteReplica({ call, service: 'journal' });
   const append = (copy, batch) =>
@@ -35,7 +35,7 @@ function connectToReplica() {
       ({ end }) => end,
       ({ code }) => code,
     );
-  return { peer, clock, append };
+  return { peer, clock, call, append };
 }
 
 const NO_LISTENER = { written() {}, failed() {} };
@@ -82,17 +82,11 @@ describe('Appends to copies on the same node', () => {
     expect(new Set(await Promise.all(sent))).toEqual(new Set(['TIMEOUT']));
   });
 
-  test('are sent individually to a node on an older version, and batched once it is upgraded', async () => {
-    const { peer, append } = connectToReplica();
-    peer.isOld = true;
-    expect(await Promise.all([append('fenced', batchAt(0)), append('a', batchAt(0))])).toEqual(['FENCED', 1]);
-    expect(decodeNodeMessage(peer.requests.at(-1).request)).toEqual({
-      json: { what: 'append', copy: 'a', storage: 'disk', term: 1, base: 0, committed: 0 },
-      data: batchAt(0),
-    });
-    peer.isOld = false;
-    for (let count = 0; count < 1000; count++) await append('a', batchAt(0));
-    expect(peer.requests.at(-1).service).toBe('journal/appends');
+  test('are also accepted one at a time, as the last release sends them to a node that was starting', async () => {
+    const { peer, call } = connectToReplica();
+    const head = { what: 'append', copy: 'a', storage: 'disk', term: 1, base: 0, committed: 0 };
+    const response = await call('journal', encodeNodeMessage(head, [batchAt(0)]), { timeoutMs: 1000 });
+    expect([decodeNodeMessage(response).json, peer.stored.get('a')]).toEqual([{ end: 1 }, batchAt(0)]);
   });
 
   test('are refused when the request is truncated', () => {

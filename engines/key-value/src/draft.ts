@@ -51,7 +51,6 @@ export class Draft {
   /** The sizes of changed copies, by key. `undefined` means published or abandoned. */
   readonly copies: Map<number, number | undefined> = new Map();
   nextKey: number;
-  hasParts = false;
   readonly #limits: Limits;
   readonly #before: ReadonlyMap<string, SegmentRow | undefined>;
   readonly #markers: Map<number, MarkerRow>;
@@ -235,7 +234,6 @@ export class Draft {
     const value = Buffer.concat(batches, bytes);
     const row = chunkKey(key, next, prev, value);
     const parts = splitValue(value, this.#limits);
-    this.hasParts ||= parts.length > 1;
     for (const [index, part] of parts.entries()) this.#stage(partKey(row, index, parts.length), part);
   }
 

@@ -23,7 +23,7 @@ const LANE_ROWS = 2;
 const MAX_KEY_BYTES = 130;
 const MINIMUMS: Limits = { maxValueBytes: 8000, maxBatchChanges: 8, maxBatchBytes: 16_000 };
 
-/** What release 0.1.1 asked of a store whose engine sets no `maxBatchBytes`. Such a store may not take more. */
+/** The limits of a store that declares none, if its engine sets no `maxBatchBytes`. */
 export const DEFAULT_LIMITS = { maxValueBytes: 4_194_304, maxBatchBytes: 13_107_200 } as const;
 
 /** @throws INVALID_ARGUMENT */

@@ -5,7 +5,6 @@ import {
   decodeRow,
   encodeRow,
   FORMAT,
-  FORMAT_WITHOUT_PARTS,
   type MarkerRow,
   MEDIUM_KEY,
   type MediumRow,
@@ -26,7 +25,7 @@ export async function initialize(
   if ((client.witness?.commits ?? 0) > 0) return;
   if ((await client.range({ gte: Buffer.of(0), lt: Buffer.of(255), limit: 1 })).length > 0) return;
   const medium: MediumRow = {
-    format: FORMAT_WITHOUT_PARTS,
+    format: FORMAT,
     incarnation: incarnation ?? random.uuid(),
     commits: 1,
     nextKey: 1,

@@ -5,6 +5,7 @@ import {
   damagedError,
   decodeRow,
   encodeRow,
+  FORMAT,
   MEDIUM_KEY,
   type MediumRow,
   rangeOf,
@@ -77,7 +78,6 @@ export class LocalTable implements Table, Lane {
     const { staged, changes } = draft.finish();
     if (changes.length === 0 && !this.#isInDoubt) return result;
 
-    const format = await this.#client.formatAfter(before.format, draft.hasParts);
     let { digest } = before;
     for (const [id, row] of draft.touched) digest ^= checksumOf(segments.get(id)) ^ checksumOf(row);
     let growth = 0;
@@ -90,7 +90,7 @@ export class LocalTable implements Table, Lane {
     const { bytes, peakBytes } = this.usage();
     const medium = {
       ...before,
-      format,
+      format: FORMAT,
       peakBytes: hasNewData ? Math.max(peakBytes, bytes + growth) : peakBytes,
       commits: before.commits + 1,
       nextKey: draft.nextKey,

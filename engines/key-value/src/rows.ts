@@ -19,10 +19,9 @@ import { BATCH_HEADER_BYTES, StorageError } from '@robustmq/core';
  *
  * A `key` is never reused, so rows of a deleted segment cannot be mistaken for part of a later one.
  * Format 1 is a subset, with one batch per chunk, a dense time index and empty markers.
- * Format 3 adds parts. Only a store that needs them gets it, so older releases still read all others.
+ * Format 2 is a subset too, without parts. Each commit writes the current format.
  */
 export const FORMAT = 3;
-export const FORMAT_WITHOUT_PARTS = 2;
 
 export interface MediumRow {
   readonly format: number;

@@ -5,6 +5,7 @@ import { initialize, isChangedStore, loadEach, loadMarkers, loadMedium } from '.
 import {
   decodeRow,
   encodeRow,
+  FORMAT,
   keyAfter,
   MAX_PAGE_ROWS,
   MEDIUM_KEY,
@@ -165,7 +166,6 @@ class SharedLane implements Lane {
   /** Also writes an empty draft, to confirm what it has read. @returns `undefined` if the view was out of date */
   async #write(view: View, draft: Draft, holdMs: number): Promise<View | undefined> {
     const { staged, changes } = draft.finish();
-    const format = await this.#client.formatAfter(view.medium.format, draft.hasParts);
     let condition = { key: this.#head, value: view.token };
     // these are conditional too, or a late one could add rows to a segment that has been removed
     for (const batch of staged) {
@@ -175,7 +175,7 @@ class SharedLane implements Lane {
     }
     const token = this.#newToken(0);
     changes.unshift({ type: 'put', key: this.#head, value: token });
-    const medium = { ...view.medium, format, nextKey: draft.nextKey };
+    const medium = { ...view.medium, format: FORMAT, nextKey: draft.nextKey };
     // only the catalog allocates keys
     if (medium.nextKey !== view.medium.nextKey)
       changes.push({ type: 'put', key: MEDIUM_KEY, value: encodeRow(MEDIUM_KEY, medium) });

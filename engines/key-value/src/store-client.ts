@@ -1,16 +1,7 @@
-import { describeError, type EngineContext, isStorageError, rowCodec, StorageError } from '@robustmq/core';
+import { describeError, type EngineContext, isStorageError, StorageError } from '@robustmq/core';
 import { type LeaseContext, type StoreLease, settlesWithin } from '@robustmq/core/internal';
-import { DEFAULT_LIMITS, type Limits, resolveLimits, splitChanges } from './limits.ts';
-import {
-  FORMAT,
-  FORMAT_WITHOUT_PARTS,
-  keyAfter,
-  leaseKey,
-  MAX_PAGE_ROWS,
-  MEDIUM_KEY,
-  RESERVE_SIZE_KEY,
-  rangeOf,
-} from './rows.ts';
+import { type Limits, resolveLimits, splitChanges } from './limits.ts';
+import { keyAfter, leaseKey, MAX_PAGE_ROWS, MEDIUM_KEY, RESERVE_SIZE_KEY, rangeOf } from './rows.ts';
 import type { Change, Condition, KeyRange, KeyValueStore } from './store.ts';
 
 type Bounds = Omit<KeyRange, 'limit'>;
@@ -18,8 +9,6 @@ type Page = (readonly [key: Buffer, value: Buffer])[];
 
 /** Few, because a full copy-on-write store has room for only a small transaction. */
 const RELEASE_ROWS = 4;
-/** Tells `rollback check` that release 0.1.1 cannot read the store. */
-const SPLIT_VALUES = { key: 'key-value/split-values', value: rowCodec<object>('K', 1, (json) => json).encode({}) };
 
 /** Calls the author's store with a time limit, and turns its errors into StorageErrors. */
 export class StoreClient {
@@ -33,7 +22,6 @@ export class StoreClient {
   #store: KeyValueStore | undefined;
   #lease: { readonly incarnation: string; readonly held: StoreLease | undefined } | undefined;
   #isClosed = false;
-  #hasSplit = false;
 
   constructor(ctx: EngineContext, timeoutMs: number, isShared: boolean) {
     this.#ctx = ctx;
@@ -162,16 +150,6 @@ export class StoreClient {
         await this.batches(page.map(([key]) => ({ type: 'del', key })));
         signal.throwIfAborted();
       }
-  }
-
-  /** The store's format after a commit. The default limits split only rare values. */
-  async formatAfter(format: number, hasParts: boolean): Promise<number> {
-    if (format < FORMAT && !hasParts && this.limits.maxValueBytes >= DEFAULT_LIMITS.maxValueBytes && !this.#hasSplit)
-      return FORMAT_WITHOUT_PARTS;
-    if (format < FORMAT && !this.#hasSplit)
-      await this.#ctx.meta.commit({ id: this.#ctx.random.uuid(), puts: [SPLIT_VALUES] });
-    this.#hasSplit = true;
-    return FORMAT;
   }
 
   get reportsRoom(): boolean {

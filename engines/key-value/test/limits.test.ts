@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { setImmediate } from 'node:timers/promises';
 import { MAX_STATE_BYTES, type StorageEngine } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
-import { describe, expect, test, vi } from 'vitest';
+import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { describe, expect, test } from 'vitest';
 import type { StoreLimits } from '../src/index.ts';
+import { decodeRow, encodeRow } from '../src/rows.ts';
 import { batchAt, CREATE, dataKeys, drive, type Link, openOn, SMALLEST_LIMITS } from './instance.ts';
 import { MemoryStore } from './memory-store.ts';
 
@@ -52,33 +52,18 @@ describe.each([false, true])('shared: %s', (shared) => {
     expect(dataKeys(store)).toEqual([]);
   });
 
-  test.each([
-    [{}, 4_000_000, 2],
-    [{ maxValueBytes: 100_000 }, 10, 3],
-  ])('under %j, a record of %i bytes gives format %i, and the last release reads 2', async (limits, bytes, format) => {
-    const store = new MemoryStore(limits);
-    await (await (await open(store)).create('a', CREATE)).append([batchAt(0, text(bytes))], { base: 0 });
-    expect(String(await store.get(Buffer.from('m')))).toContain(`"format":${format}`);
-  });
-
-  test('the format changes only after Meta has recorded it for `rollback check`', async () => {
+  test('a store of format 2 is read, and gets format 3 with its next commit', async () => {
     const store = new MemoryStore();
-    await open(store);
-    store.limits = SMALLEST_LIMITS;
-    const meta = new MemoryMeta();
-    const format = async () => /"format":(\d)/.exec(String(await store.get(Buffer.from('m'))))[1];
-    const recordedAt = [];
-    vi.spyOn(meta, 'commit').mockImplementation(async (change) => {
-      if (change.puts?.some(({ key }) => key.endsWith('split-values')))
-        recordedAt.push(await setImmediate().then(format));
-      return await MemoryMeta.prototype.commit.call(meta, change);
-    });
-    const { engine } = await drive(
-      world.clock,
-      openOn(store, (call) => call(), { ...world, meta }),
-    );
-    await drive(world.clock, engine.create('a', CREATE));
-    expect([...recordedAt, await format()]).toEqual(['2', '3']);
+    const first = await open(store);
+    await (await first.create('a', CREATE)).append([batchAt(0)], { base: 0 });
+    await first.close();
+    const key = Buffer.from('m');
+    const value = encodeRow(key, { ...decodeRow(key, await store.get(key)), format: 2 });
+    await store.batch([{ type: 'put', key, value }]);
+    const second = await open(store);
+    expect(await second.recover('a', { epoch: 2 })).toMatchObject({ end: 1 });
+    await second.create('b', CREATE);
+    expect(decodeRow(key, await store.get(key)).format).toBe(3);
   });
 
   test('many segments with the longest ids stay within the smallest limits', async () => {

@@ -188,7 +188,7 @@ export class Compaction {
     const work = async (): Promise<void> => {
       for await (const { key, value } of unlisted) {
         const [uid, id] = [key.slice(UNLISTED_PREFIX.length), Buffer.from(value).toString()];
-        // an earlier release leaves the row when it deletes the segment
+        // only a segment that still exists waits to be listed
         if (!ids.has(id) && (await this.#segments.find(id)) !== undefined) continue;
         await this.dropRuns(uid, await this.#segments.runs(uid));
         await meta.commit({ id: random.uuid(), deletes: [key] });

@@ -13,12 +13,9 @@ import {
   segmentCodec,
 } from './meta/rows.ts';
 
-/** At most, for each run in version 1 of write-ahead objects. */
-const OLD_INDEX_BYTES = 96;
-
 type Meta = Environment['meta'];
 
-/** By object. Earlier releases record no size. */
+/** `ObjectRow.bytes`, by object. */
 type Sizes = ReadonlyMap<string, number | undefined>;
 
 interface Image {
@@ -63,7 +60,7 @@ async function unusedLogBytes(meta: Meta, sizes: Sizes, unused: Set<string>): Pr
   const flushes = new Set<string>();
   const inUse = new Map<string, { end: number; needed: number }>();
   for await (const { key, value } of meta.rows(POINTER_PREFIX)) {
-    const { object, from = 0, objectBytes, bytes, indexBytes = OLD_INDEX_BYTES } = pointerCodec.decode(value, key);
+    const { object, from = 0, objectBytes, bytes, indexBytes } = pointerCodec.decode(value, key);
     unused.delete(object);
     const size = sizes.get(object);
     if (!sizes.has(object) || from >= (size ?? Number.POSITIVE_INFINITY)) continue;
@@ -76,7 +73,7 @@ async function unusedLogBytes(meta: Meta, sizes: Sizes, unused: Set<string>): Pr
   return [...inUse.values()].reduce((sum, { end, needed }) => sum + Math.max(0, end - needed), 0);
 }
 
-/** @param size unknown if an earlier release or a restore wrote the object's row */
+/** @param size if the object's row has none, the images show how far it reaches */
 function deletedBytes(images: readonly Image[], size: number | undefined): number {
   const end = size ?? images.reduce((max, { place }) => Math.max(max, (place.from ?? 0) + place.objectBytes), 0);
   return images.reduce((left, { place }) => ((place.from ?? 0) < end ? left - place.bytes : left), end);

@@ -75,7 +75,7 @@ export class SessionWatch {
       if (row.uid === session.uid) await this.#checkOwn();
       if (key === session.guard.key || row.uid === '') continue;
       if (await isGone?.(node)) await endSession({ meta, node, random, clock });
-      else if (row.canResume === true && row.isSuspended !== true) others.set(node, { key, revision, row });
+      else if (row.isSuspended !== true) others.set(node, { key, revision, row });
       else if (row.isSuspended === true && row.isErased !== true)
         await this.#noteAbandoned(node, { key, revision, row });
     }

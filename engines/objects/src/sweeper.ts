@@ -12,7 +12,6 @@
 import { deletionTime, isStorageError } from '@robustmq/core';
 import type { Compaction } from './compaction.ts';
 import type { Environment } from './environment.ts';
-import { FileSizes, type StoredObject } from './file-sizes.ts';
 import { logObject, probeObjects, workFolder } from './keys.ts';
 import {
   DEAD_PREFIX,
@@ -29,6 +28,7 @@ import {
   UNLISTED_PREFIX,
 } from './meta/rows.ts';
 import type { AbandonedUploads, SessionWatch } from './session-watch.ts';
+import { FileSizes, type StoredObject } from './stored/file-sizes.ts';
 
 interface References {
   /** For each object, the uids of the segments that reference it. */

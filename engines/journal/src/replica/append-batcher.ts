@@ -1,5 +1,5 @@
-import { decodeNodeMessage, isStorageError, StorageError, unpackError } from '@robustmq/core';
-import { AppendEncoder, type AppendResponse, decodeAppends, type SentAppend } from './append-message.ts';
+import { decodeNodeMessage, StorageError, unpackError } from '@robustmq/core';
+import { AppendEncoder, type AppendResponse } from './append-message.ts';
 import { releaseBatch } from './held-batches.ts';
 import type { AppendOptions, Target } from './port.ts';
 
@@ -8,11 +8,6 @@ import type { AppendOptions, Target } from './port.ts';
  * regardless of this limit.
  */
 const MAX_IN_FLIGHT = 2;
-/**
- * Number of rounds to send appends individually to a node that does not support batching, before trying again in case
- * it was upgraded.
- */
-const UNBATCHED_ROUNDS = 1000;
 
 type SyncResult = { readonly end: number };
 
@@ -21,27 +16,22 @@ interface Waiter {
   reject(error: unknown): void;
 }
 
-export interface AppendSender {
-  /** Sends a request in the format of append-message.ts. @throws NOT_SUPPORTED if the node runs an older version */
-  many(request: readonly Uint8Array[]): Promise<Uint8Array>;
-  /** Sends one append in the format that all versions support. */
-  one(append: SentAppend): Promise<SyncResult>;
-}
+/** Sends a request in the format of append-message.ts. */
+type SendAppends = (request: readonly Uint8Array[]) => Promise<Uint8Array>;
 
 /**
  * Batches the appends of all segments to one node. Appends made in the same tick share a request, as do those made
  * while the in-flight limit is reached.
  */
 export class AppendBatcher {
-  readonly #sender: AppendSender;
+  readonly #sendAppends: SendAppends;
   readonly #encoder = new AppendEncoder();
   /** One waiter per append in the encoder. */
   #waiters: Waiter[] = [];
   #inFlight = 0;
-  #unbatchedRoundsLeft = 0;
 
-  constructor(sender: AppendSender) {
-    this.#sender = sender;
+  constructor(sendAppends: SendAppends) {
+    this.#sendAppends = sendAppends;
   }
 
   /** See `ReplicaPort.append`. The caller may reuse or release the batches once this returns. */
@@ -63,29 +53,16 @@ export class AppendBatcher {
     const request = this.#encoder.take();
     const waiters = this.#waiters;
     this.#waiters = [];
-    if (this.#unbatchedRoundsLeft > 0) {
-      this.#sendIndividually(request, waiters);
-      return;
-    }
     this.#inFlight++;
     try {
-      settle(waiters, await this.#sender.many(request));
+      settle(waiters, await this.#sendAppends(request));
       // only a response proves that the socket has finished with the request
       for (const part of request) releaseBatch(part);
     } catch (error) {
-      if (isStorageError(error, 'NOT_SUPPORTED')) {
-        this.#unbatchedRoundsLeft = UNBATCHED_ROUNDS;
-        this.#sendIndividually(request, waiters);
-      } else for (const { reject } of waiters) reject(error);
+      for (const { reject } of waiters) reject(error);
     }
     this.#inFlight--;
     if (this.#waiters.length > 0) void this.#sendSoon();
-  }
-
-  #sendIndividually(request: readonly Uint8Array[], waiters: readonly Waiter[]): void {
-    this.#unbatchedRoundsLeft--;
-    for (const [at, append] of decodeAppends(Buffer.concat(request)).entries())
-      this.#sender.one(append).then(waiters[at]?.resolve, waiters[at]?.reject);
   }
 }
 

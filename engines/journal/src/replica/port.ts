@@ -16,7 +16,7 @@ export interface Target {
 export interface Content {
   readonly base: number;
   readonly state: Uint8Array;
-  /** Lets a full disk create the copy. Earlier releases ignore this. */
+  /** Lets a full disk create the copy. */
   readonly mayUseReserve?: boolean;
 }
 
@@ -38,10 +38,7 @@ export interface FencedCopy {
   readonly committed: number;
   /** The replica's WAL was found truncated, so the replica may have synced more than it has now. */
   readonly mayBeShort?: boolean;
-  /**
-   * The replica's disk was restored from a backup, so it may have synced more than it has now. `mayBeShort` is set too,
-   * for nodes on earlier releases.
-   */
+  /** The replica's disk was restored from a backup, so it may have synced more than it has now. */
   readonly isRestored?: boolean;
 }
 
@@ -52,7 +49,7 @@ export interface RaiseOptions {
   readonly bytes: number;
   /** The replica to copy from. */
   readonly from: Disk;
-  /** Lets a full disk store the batches, if they fit in its reserve. Earlier releases ignore this. */
+  /** Lets a full disk store the batches, if they fit in its reserve. */
   readonly mayUseReserve?: boolean;
 }
 
@@ -78,7 +75,7 @@ export interface ReadOptions {
 export interface Greeting {
   /** The storage id of the node's disk. */
   readonly storage: string;
-  /** Nodes of earlier releases do not report it. */
+  /** Absent until the node has measured its disk. */
   readonly space?: Space | undefined;
 }
 
@@ -115,7 +112,7 @@ export interface ReplicaPort {
   verify(target: Target, options: { readonly base: number; readonly end: number }): Promise<void>;
   /** Reports that the replica's copy of segment `id` is unreadable or missing. */
   suspect(target: Target, options: { readonly id: SegmentId }): Promise<void>;
-  /** Total size of the copy's batches. Only nodes that report their {@link Greeting.space} support it. */
+  /** Total size of the copy's batches. */
   size(target: Target): Promise<number>;
   state(target: Target): Promise<Uint8Array>;
   /** See `SegmentReader.offsetForTimestamp`. */

@@ -109,11 +109,7 @@ export class RemoteReplica implements ReplicaPort {
   #batcher(timeoutMs: number): AppendBatcher {
     const { call, signal } = this.#options;
     const service = appendsService(this.#options.service);
-    return new AppendBatcher({
-      many: (request) => call(service, request, { timeoutMs, signal }),
-      one: async ({ batches, ...append }) =>
-        (await this.#call<{ end: number }>('append', append, append, { pieces: [batches], timeoutMs })).json,
-    });
+    return new AppendBatcher((request) => call(service, request, { timeoutMs, signal }));
   }
 
   async #call<Json>(

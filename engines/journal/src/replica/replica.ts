@@ -115,7 +115,7 @@ export class Replica implements ReplicaPort {
       bytes,
       committed: this.#committed.get(target.copy) ?? 0,
       ...(mayBeShort && { mayBeShort }),
-      ...(this.#options.restored?.has(target.copy) === true && { mayBeShort: true, isRestored: true }),
+      ...(this.#options.restored?.has(target.copy) === true && { isRestored: true }),
     };
   }
 

@@ -53,6 +53,7 @@ async function handleRequest(replica: ReplicaPort, request: Uint8Array): Promise
       await replica.create(target, { base: head.base, state: body, mayUseReserve: head.mayUseReserve === true });
       return encodeMessage({});
     case 'append':
+      // the last release sends single appends for a while if it has called this node before the node served batches
       return encodeMessage(await replica.append(target, head, splitBatches(body)));
     case 'fence':
       return encodeMessage(await replica.fence(target, head));

@@ -63,7 +63,7 @@ export class Rebalancer {
     const { members, settings, clock, gauge } = this.#options;
     if (!settings.rebalance) return undefined;
     const eligible = members.known.filter((member) => acceptsCopies(member) && member.presence !== 'away');
-    // wait for nodes that are restarting, are still measuring their copies, or run an earlier release
+    // wait for nodes that are restarting, or are still measuring their copies
     if (!eligible.every(isMeasured)) return undefined;
     const self = eligible.find(({ node }) => node === members.self.node);
     if (self === undefined || self.isNearlyFull === true) return undefined;

@@ -15,7 +15,7 @@ export interface LogScan {
   readonly segments: readonly AppendedSegment[];
   /** The acknowledged runs of segments whose first run is missing. */
   readonly unlabeled: readonly { readonly id: string; readonly bytes: number; readonly putAt: number }[];
-  /** The objects of earlier releases, and those with a damaged index. */
+  /** The objects whose index is missing or damaged. */
   readonly unread: readonly (ListedLog & { readonly isDamaged: boolean })[];
 }
 

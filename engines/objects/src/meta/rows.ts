@@ -35,7 +35,7 @@ export interface SessionRow {
   readonly uid: string;
   /** The node is a disposable broker. Its id is never used again, so its rows are deleted when it is gone. */
   readonly isDisposable?: boolean;
-  /** The process can resume the session after a suspension (session-watch.ts). Earlier releases cannot. */
+  /** Always written, because release 0.1.3 suspends only a session that has it (session-watch.ts). */
   readonly canResume?: boolean;
   readonly isSuspended?: boolean;
   /** The uploads that were unfinished at the suspension have been deleted. */
@@ -113,8 +113,8 @@ export interface PointerRow {
   readonly maxTs: number;
   /** CRC32C of the run. */
   readonly crc: number;
-  /** Its part of the object's index. Earlier releases do not record it. */
-  readonly indexBytes?: number;
+  /** Its part of the object's index. */
+  readonly indexBytes: number;
 }
 
 export interface ObjectRow {
@@ -123,7 +123,7 @@ export interface ObjectRow {
   readonly state: 'planned' | 'stored';
   /** The session (`<node>-<life>`) that puts the object. */
   readonly life: string;
-  /** The size of an object of images or runs. Earlier releases do not record it. */
+  /** The size of an object of images or runs. Absent if a restore or an earlier release wrote the row. */
   readonly bytes?: number;
   /** The file gets no more appends, and `bytes` includes what failed appends have left. */
   readonly isFinal?: boolean;
@@ -150,8 +150,14 @@ export const segmentCodec: RowCodec<SegmentRow> = rowCodec('S', 1, (json) =>
 export const checkpointCodec: RowCodec<CheckpointRow> = rowCodec('C', 1, (json) =>
   requireFields(json, ['state'], ['at']),
 );
+/** Rows of version 1 of write-ahead objects lack `indexBytes`, which is at most this for each of their runs. */
+const UNRECORDED_INDEX = { indexBytes: 96 };
 export const pointerCodec: RowCodec<PointerRow> = rowCodec('P', 1, (json) =>
-  requireFields(json, ['object'], ['objectBytes', 'at', 'bytes', 'base', 'next', 'minTs', 'maxTs', 'crc']),
+  requireFields(
+    { ...UNRECORDED_INDEX, ...json },
+    ['object'],
+    ['objectBytes', 'at', 'bytes', 'base', 'next', 'minTs', 'maxTs', 'crc'],
+  ),
 );
 export const objectCodec: RowCodec<ObjectRow> = rowCodec('O', 1, (json) =>
   requireFields(json, ['kind', 'state', 'life'], []),

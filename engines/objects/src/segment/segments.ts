@@ -154,7 +154,7 @@ export class Segments {
     throw new StorageError('CORRUPT', `Meta has runs up to ${next} ${rest}`, { where: id });
   }
 
-  /** A segment of an earlier release never counts as empty, because a restore cannot find its later appends. */
+  /** A segment without a label never counts as empty, because a restore cannot find its later appends. */
   async isEmpty(id: string): Promise<boolean> {
     const row = (await this.find(id))?.row;
     // recovery has found it empty, and deleted it

@@ -1,6 +1,6 @@
 /**
- * The region of an instance without the `region` setting: AWS_REGION, or us-east-1. Earlier releases always used
- * us-east-1, and platforms set the variable to the machine's region, so both are tried until the bucket has answered.
+ * The region of an instance without the `region` setting: AWS_REGION, or us-east-1. Platforms set the variable to the
+ * machine's region, which need not be the bucket's, so both are tried until the bucket has answered.
  */
 import { StoreError, type StoreErrorKind } from '@robustmq/engine-objects';
 import type { S3Settings } from '../settings.ts';

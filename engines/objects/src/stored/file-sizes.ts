@@ -1,12 +1,12 @@
 /**
  * Records the true size of the files to which earlier releases appended segments. An append that failed, or whose
  * process crashed before its commit, left records at the end of a file that no row knows about. Once measured, they
- * count as deleted data (pending-erasure.ts).
+ * count as deleted data (../pending-erasure.ts).
  */
 import { isStorageError } from '@robustmq/core';
-import type { Environment } from './environment.ts';
-import { isSharedObject } from './keys.ts';
-import { type ObjectRow, objectCodec, objectKey } from './meta/rows.ts';
+import type { Environment } from '../environment.ts';
+import { isSharedObject } from '../keys.ts';
+import { type ObjectRow, objectCodec, objectKey } from '../meta/rows.ts';
 
 /** HDFS reports the final length only once the writer's lease has expired, which takes up to an hour. */
 const SETTLE_MS = 60 * 60 * 1000;
