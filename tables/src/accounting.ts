@@ -25,7 +25,7 @@ const REASONS: readonly Omit<SkippedOffsets, 'count'>[] = [
     description: 'Left the log before they were copied',
     warning: 'The table lacks any records that they held',
   },
-  { reason: 'unrecorded', description: 'Skipped or expired by an earlier release, which recorded no reason' },
+  { reason: 'unrecorded', description: 'Skipped or expired without a recorded reason' },
 ];
 
 const AFTER_RESTORE: Partial<Record<SkippedOffsets['reason'], string>> = {

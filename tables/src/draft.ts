@@ -4,7 +4,7 @@ import type { TableContext } from './context.ts';
 import type { EncodedFile } from './data-file.ts';
 import { dayName } from './days.ts';
 import { type FileRole, pathWithRole, roleOf, type TableFolder } from './folder.ts';
-import { encodeHistory, readHistory, recentSnapshots, withSchema } from './history.ts';
+import { encodeHistory, readHistory, withSchema } from './history.ts';
 import { encodeCounts } from './iceberg/counts.ts';
 import { uriOf } from './iceberg/location.ts';
 import { type DataFile, decodeManifest, encodeManifest, type SnapshotTarget } from './iceberg/manifest.ts';
@@ -127,7 +127,7 @@ export class Draft {
     const [added, deleted] = [[...this.#added.values()], [...this.#deleted.values()]];
     const list = await this.putMetadata(encodeManifestList(manifests, this.#target));
     if (deleted.length > 0 || this.#removals.length > 0) {
-      // only readers get this list, because a633bc55 would take the deleted files for live ones
+      // readers get this list; the next draft starts from the one with only live manifests
       const all = [...manifests, ...this.#removals, ...(await this.#putManifests(deleted, 'deleted'))];
       await this.put(pathWithRole(list, 'changes'), encodeManifestList(all, this.#target));
     }
@@ -135,7 +135,7 @@ export class Draft {
     const totals = { rows: sumOf(manifests, 'rows'), files: sumOf(manifests, 'files'), bytes };
     // Iceberg's Java library refuses a history whose times go backwards
     const at = Math.max(Math.floor(clock.wall()), (base.snapshots.at(-1)?.at ?? 0) + 1);
-    const earlier = base.location === location ? recentSnapshots(base) : [];
+    const earlier = base.location === location ? base.snapshots : [];
     const snapshot: Snapshot = {
       id: snapshotId,
       version,

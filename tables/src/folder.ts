@@ -17,7 +17,7 @@ import type { TableStore } from './store.ts';
 import type { TableHead } from './table-row.ts';
 
 /**
- * The sweep of a633bc55 leaves files with a role alone.
+ * The suffix of a metadata file's name, which says what it holds.
  * - `counted`: a manifest whose entries all have value and null counts
  * - `changes`: a manifest of deleted files, or the manifest list that includes those
  * - `history`: past schemas and older snapshots

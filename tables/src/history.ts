@@ -25,11 +25,11 @@ export async function readHistory(
   row: TableRow,
 ): Promise<History> {
   const stored = folder && row.history && (await readFile(cache, folder, row.id, row.history.path));
-  const recent = recentSnapshots(row);
+  const recent = row.snapshots;
   const older = stored?.snapshots.filter(({ version }) => version >= firstKeptVersion(row)) ?? [];
   return {
     schemas: withSchema(stored?.schemas ?? [BASE_COLUMNS.schema], row.columns.schema),
-    // moving the folder breaks the chain, and so does a633bc55 when it removes snapshots from the row
+    // the file counts only if the row continues its chain, which a move of the folder breaks
     snapshots: older.at(-1)?.id === recent[0]?.parentId ? [...older, ...recent] : recent,
   };
 }
@@ -39,12 +39,6 @@ export function countSnapshots(row: TableRow): number {
   const [first] = row.snapshots;
   const hasOlder = first?.parentId !== undefined && firstKeptVersion(row) < first.version;
   return row.snapshots.length + (hasOlder ? (row.history?.count ?? 0) : 0);
-}
-
-/** The row's snapshots. Those of a633bc55 get the parent and the schema with which they were last published. */
-export function recentSnapshots({ snapshots, columns }: TableRow): Snapshot[] {
-  const schemaId = columns.schema['schema-id'];
-  return snapshots.map((snapshot, at) => ({ schemaId, parentId: snapshots[at - 1]?.id, ...snapshot }));
 }
 
 export function withSchema(schemas: readonly IcebergSchema[], latest: IcebergSchema): IcebergSchema[] {

@@ -4,7 +4,7 @@ import type { TableContext } from './context.ts';
 import { dayOf } from './days.ts';
 import { Draft } from './draft.ts';
 import { metadataPath, TableFolder, VERSION_HINT } from './folder.ts';
-import { readHistory, recentSnapshots } from './history.ts';
+import { readHistory } from './history.ts';
 import { tableMetadata } from './iceberg/metadata.ts';
 import { newestInFolder, newestVersion, rewind } from './rewind.ts';
 import { BASE_COLUMNS } from './schema.ts';
@@ -68,7 +68,7 @@ export class OpenTable {
   /** Removes the snapshots before the horizon from the metadata, so that their files can be swept. */
   async expireSnapshots({ keptFrom, ...horizon }: Horizon): Promise<void> {
     const { row, revision } = this.#stored;
-    const snapshots = recentSnapshots(row).filter(({ version }) => version >= horizon.version);
+    const snapshots = row.snapshots.filter(({ version }) => version >= horizon.version);
     if (snapshots.length === row.snapshots.length && keptFrom === undefined) return;
     const kept = await readHistory(this.#context.histories, this.folder, { ...row, snapshots, horizon });
     const history = row.history && { ...row.history, count: kept.snapshots.length - snapshots.length };

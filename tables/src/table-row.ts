@@ -14,7 +14,7 @@ export interface TableHead {
   /** Empty, like `location`, in version 0. */
   readonly folder: string;
   readonly location: string;
-  /** All snapshots have standard manifests and URIs. Releases up to 0.1.1 cannot continue such a table. */
+  /** All snapshots have standard manifests and URIs. Absent in a table of 0.1.1 or earlier, until it is repaired. */
   readonly isStandard?: true | undefined;
   /** The N of `vN.metadata.json`. Version 0 has no files. */
   readonly version: number;
@@ -24,7 +24,7 @@ export interface TableHead {
   readonly undecoded: number;
   readonly ambiguous?: number;
   readonly missed: number;
-  /** Earlier releases keep these counts, but do not add to them. */
+  /** They lack the offsets that earlier releases skipped, which are shown as `unrecorded`. */
   readonly skipped?: Readonly<SkipCounts>;
   /** Written up to 0.1.2. By shard, the gaps below this offset are older than the table, and are not missed. */
   readonly oldGapsEnd?: Readonly<Record<number, number>>;
@@ -98,9 +98,9 @@ export interface Snapshot extends Totals {
   readonly operation: 'append' | 'replace' | 'delete';
   /** The path of the list of its live manifests, in the table's folder. */
   readonly list: string;
-  /** Commit a633bc55 records none of the following. */
   readonly parentId?: number | undefined;
-  readonly schemaId?: number;
+  readonly schemaId: number;
+  /** Commit a633bc55 records none of the following. */
   readonly added?: Totals | undefined;
   readonly deleted?: Totals | undefined;
   readonly changedDays?: number;
@@ -121,7 +121,14 @@ export function keyOf({ topicId, store }: Pick<TableHead, 'topicId' | 'store'>):
 export const tableCodec: RowCodec<TableRow> = rowCodec('I', 1, (json) => {
   if (typeof json.id !== 'string' || typeof json.version !== 'number' || !Array.isArray(json.snapshots))
     throw new Error('a field is missing');
-  return json as unknown as TableRow; // only this package writes the row
+  const row = json as unknown as TableRow; // only this package writes the row
+  // the snapshots of a633bc55 get the parent and the schema with which they were last published
+  const snapshots = row.snapshots.map((snapshot, at) => ({
+    ...snapshot,
+    parentId: snapshot.parentId ?? row.snapshots[at - 1]?.id,
+    schemaId: snapshot.schemaId ?? row.columns.schema['schema-id'],
+  }));
+  return { ...row, snapshots };
 });
 
 export function headOf({ columns: _columns, snapshots: _snapshots, ...head }: TableRow): TableHead {

@@ -8,6 +8,7 @@ import { TableFolder } from './folder.ts';
 import { type CopyPlan, LogCopy } from './log-copy.ts';
 import { createRow, OpenTable } from './open-table.ts';
 import { RetriedStep } from './retried-step.ts';
+import { repairManifests } from './stored/repair-manifests.ts';
 import { supersededFlag, updateSuperseded } from './superseded.ts';
 import type { Horizon, TableHead } from './table-row.ts';
 import type { StoredTable } from './table-rows.ts';
@@ -15,7 +16,6 @@ import { compact } from './upkeep/compact.ts';
 import { dropDaysBefore, isExpiryDue } from './upkeep/drop-days.ts';
 import { duePass, mergeBackfill } from './upkeep/merge-backfill.ts';
 import { mayNeedRefresh, refreshEntries } from './upkeep/refresh-entries.ts';
-import { repairManifests } from './upkeep/repair.ts';
 import { deleteTableFiles, sweep } from './upkeep/sweep.ts';
 
 /** The topic that currently writes to a table. */

@@ -69,9 +69,9 @@ export interface TableDescription extends TableSummary {
   readonly ambiguous?: number;
   /** Offsets that left the log before they were copied. */
   readonly missed: number;
-  /** The sum of the shards' `next`, which equals `rows` plus all counts in `skipped`. Earlier releases omit both. */
-  readonly offsets?: number;
-  readonly skipped?: readonly SkippedOffsets[];
+  /** The sum of the shards' `next`, which equals `rows` plus all counts in `skipped`. */
+  readonly offsets: number;
+  readonly skipped: readonly SkippedOffsets[];
   readonly readerConfig: Readonly<Record<string, string>>;
 }
 

@@ -9,8 +9,8 @@ const CALL_TIMEOUT_MS = 4000;
 
 interface FenceRequest {
   readonly topicId: string;
-  /** Identifies a deletion. 0.1.1 sends none, and its fences end only with their lease. */
-  readonly holder?: string;
+  /** Identifies a deletion. */
+  readonly holder: string;
   readonly isRelease?: true;
 }
 
@@ -28,7 +28,7 @@ export class TopicFence {
     context.signal.addEventListener('abort', stopServing, { once: true });
   }
 
-  /** Runs `task` even if a node does not answer, as those of a633bc55 do not. */
+  /** Runs `task` even if a node does not answer. */
   async during({ id, name }: Topic, task: () => Promise<void>): Promise<void> {
     const { clock, logger, random } = this.#context;
     const request = { topicId: id, holder: random.uuid() };
@@ -63,7 +63,7 @@ export class TopicFence {
     return isDrained && failed.length === 0 && responses.every(({ response }) => response.isDrained);
   }
 
-  async #applyHere({ topicId, holder = '', isRelease }: FenceRequest): Promise<boolean> {
+  async #applyHere({ topicId, holder, isRelease }: FenceRequest): Promise<boolean> {
     const fences = servicesOf(this.#context.storage).get(AppendFences);
     if (isRelease) fences?.release(topicId, holder);
     return isRelease ?? (await fences?.fence(topicId, LEASE_MS, holder)) === true;

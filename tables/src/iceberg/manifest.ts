@@ -11,7 +11,7 @@ export interface DataFile extends FileStats {
   /** The snapshot that added the file, and its version. */
   readonly snapshotId: number;
   readonly version: number;
-  /** From `encodeCounts`. Undefined if a633bc55 wrote the entry. */
+  /** From `encodeCounts`. Undefined until stored/missing-counts.ts has added them to an old entry. */
   readonly counts: Buffer | undefined;
 }
 

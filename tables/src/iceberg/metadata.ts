@@ -66,7 +66,7 @@ export function currentStateOf(file: Buffer): Pick<TableRow, 'columns' | 'totals
   const list = current['manifest-list'].slice(metadata.location.length + 1).replace('-changes.avro', '.avro');
   const total = (name: string): number => Number(summary[`total-${name}`]);
   const totals = { rows: total('records'), files: total('data-files'), bytes: total('files-size') };
-  const snapshots = [{ id, version, at, operation: summary.operation, list, ...totals }];
+  const snapshots = [{ id, version, at, operation: summary.operation, list, schemaId: schema['schema-id'], ...totals }];
   return { columns: { schema, lastColumnId: metadata['last-column-id'] }, totals, snapshots };
 }
 

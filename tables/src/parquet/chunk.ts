@@ -87,7 +87,7 @@ export function readChunk({ type, bytes, count }: Chunk, column: ColumnBuffer): 
       column.addValue(type === 'INT32' ? values.readInt32LE(at) : values.readFloatLE(at));
 }
 
-/** Decompresses the chunk if it has no statistics, which a633bc55 wrote only for numbers. */
+/** Decompresses the chunk if it has no statistics, which are optional in Parquet. */
 export function nullsOf(chunk: Chunk, leaf: Leaf): number {
   if (chunk.statistics?.null_count !== undefined) return Number(chunk.statistics.null_count);
   const column = new ColumnBuffer(leaf);

@@ -1,13 +1,12 @@
 /**
  * Updates manifest entries. The data files stay as they are.
- * - An entry that a633bc55 wrote gets value and null counts.
+ * - An entry without value and null counts gets them.
  * - A file from before the last change of columns is removed and added again. ClickHouse reads a file with the schema
  *   of the snapshot that added it, and cannot filter by `data.FIELD` unless that is the current one.
  */
 import type { TableContext } from '../context.ts';
 import type { Draft } from '../draft.ts';
-import { encodeCounts } from '../iceberg/counts.ts';
-import type { DataFile } from '../iceberg/manifest.ts';
+import { withCounts } from '../stored/missing-counts.ts';
 import type { TableHead, TableRow } from '../table-row.ts';
 
 /** New records wait during a step, so it ends at either limit. */
@@ -55,10 +54,4 @@ export async function refreshEntries(context: TableContext, draft: Draft): Promi
     await draft.add(renewed);
   }
   return await draft.finish('replace');
-}
-
-/** The old footers lack the null counts of strings and bytes, which a merge computes. */
-async function withCounts({ encoder }: TableContext, draft: Draft, file: DataFile): Promise<DataFile> {
-  const { counts } = await encoder.merge([await draft.folder.get(file.path)], draft.columns);
-  return { ...file, counts: encodeCounts(counts) };
 }

@@ -21,7 +21,7 @@ export function tableListText(tables: readonly TableJson[]): string {
 }
 
 export function tableText(described: TableDescriptionJson): string {
-  const { topic, location, snapshots, undecoded, ambiguous, missed, query, skipped } = described;
+  const { topic, location, snapshots, undecoded, ambiguous, query, skipped } = described;
   const facts = [
     ['Location', location ?? 'none yet'],
     ['Snapshots', snapshots],
@@ -30,16 +30,13 @@ export function tableText(described: TableDescriptionJson): string {
     ...(ambiguous
       ? [['Ambiguous rows', `${ambiguous} (decoded with the version in force; value has their bytes)`]]
       : []),
-    ...(missed > 0 && skipped === undefined
-      ? [['Missed offsets', `${missed} (removed from the log before they were copied)`]]
-      : []),
   ];
   const columns = described.columns.map(({ name, type }) => [name, type]);
   const shards = described.shards.map(({ shard, next, lag }) => [shard, next, lagText(described, lag)]);
   return [
     tableListText([described]),
     table(['Topic', topic], facts),
-    ...(skipped?.length ? [offsetsText(described)] : []),
+    ...(skipped.length > 0 ? [offsetsText(described)] : []),
     table(['COLUMN', 'TYPE'], columns),
     table(['SHARD', 'NEXT OFFSET', 'LAG'], shards),
     ...(query === undefined ? [] : [`Query it with DuckDB:\n${query}\n`]),
@@ -51,7 +48,7 @@ function subjectText({ subject = '', rows, columns }: TableDescriptionJson): str
   return `${subject} (warning: no row has fit it yet; check that the subject exists)`;
 }
 
-function offsetsText({ rows, offsets = 0, skipped = [] }: TableDescriptionJson): string {
+function offsetsText({ rows, offsets, skipped }: TableDescriptionJson): string {
   const lines = [
     ['rows', rows, 'In the table'],
     ...skipped.map(({ reason, count, description }) => [reason, count, description]),
