@@ -131,9 +131,8 @@ interface AdoptedTier extends Tier {
 const IMPLICIT_JOURNAL = 'journal';
 const ADOPT_BATCH_SIZE = 1000;
 const OPEN_CONCURRENCY = 16;
-/** Manifest digests of the named store and of the others. Neither is a hash, so the new cluster writes at once. */
-const NAMED_DIGEST = '';
-const INCLUDED_DIGEST = 'included';
+/** The digest of a restored manifest. It is not a hash, so the new cluster writes its own manifest at once. */
+const RESTORED_DIGEST = '';
 
 /** Throws if a restore from an archive was started but not finished. @throws RESTORE_UNFINISHED */
 export async function refuseHalfRestored(meta: Meta): Promise<void> {
@@ -157,7 +156,7 @@ async function restoreManifests(options: RestoreOptions): Promise<RestoreReport>
   const tiers: AdoptedTier[] = [];
   for (const tier of tiersOf(options)) {
     tiers.push(await adoptTier({ ...options, ...tier }));
-    await putManifestRow({ ...options, ...tier }, tier.instance === options.instance ? NAMED_DIGEST : INCLUDED_DIGEST);
+    await putManifestRow({ ...options, ...tier });
   }
   const lost = new Set(tiers.flatMap((tier) => [...tier.lost]));
   options.missing?.(missingRanges(tiers, lost));
@@ -224,7 +223,8 @@ async function begin(options: RestoreOptions): Promise<boolean> {
   const { number } = manifest.additions ?? manifest;
   const marker = { cluster: reader.cluster, manifest: number, instance };
   if ((await readRestoreMarker(meta, marker)).marker !== undefined) return true;
-  const isRepeated = await wasIncluded(options);
+  // a restore may be repeated in order to add `erasesUnlisted`
+  const isRepeated = options.erasesUnlisted === true && (await wasJustRestored(options));
   for (const { name } of tiersOf(options).flatMap((tier) => tier.manifest.topics))
     if (!isRepeated && (await meta.get(topicKey(name))) !== undefined)
       throw new StorageError('TOPIC_EXISTS', `topic ${name} already exists`, {
@@ -235,17 +235,12 @@ async function begin(options: RestoreOptions): Promise<boolean> {
   return isRepeated;
 }
 
-/**
- * Whether the restore of another store has just included all of these. Scripts for earlier releases restore one store
- * after the other, which must still succeed. So must a repetition that adds `erasesUnlisted`.
- */
-async function wasIncluded(options: RestoreOptions): Promise<boolean> {
+/** Whether these manifests have been restored, and the new cluster has written none since. */
+async function wasJustRestored(options: RestoreOptions): Promise<boolean> {
   for (const { instance, manifest } of tiersOf(options)) {
     const found = await options.meta.get(manifestKey(instance));
     const newest = found && manifestRowCodec.decode(found.value, found.key).durable.at(-1);
-    const mayRepeat = instance !== options.instance || options.erasesUnlisted === true;
-    const isUnchanged = newest?.digest === INCLUDED_DIGEST || (newest?.digest === NAMED_DIGEST && mayRepeat);
-    if (!isUnchanged || newest.writtenAt !== manifest.writtenAt) return false;
+    if (newest?.digest !== RESTORED_DIGEST || newest.writtenAt !== manifest.writtenAt) return false;
   }
   return true;
 }
@@ -304,10 +299,7 @@ async function adoptAll(
  * Continues a store's manifests: adopts the kept segments, and makes the next number higher than that of any document
  * in the store, finished or not.
  */
-export async function putManifestRow(
-  { meta, random, reader, manifest, instance }: Tier & MetaWriter,
-  digest: string = NAMED_DIGEST,
-): Promise<void> {
+export async function putManifestRow({ meta, random, reader, manifest, instance }: Tier & MetaWriter): Promise<void> {
   await adoptKept({ meta, random }, { reader, manifest, instance });
   const numbers = await manifestNumbers(reader);
   const { number, pages, writtenAt, additions } = manifest;
@@ -315,7 +307,7 @@ export async function putManifestRow(
   const row: ManifestRow = {
     next,
     era: next,
-    durable: [{ number, pages, writtenAt, digest }],
+    durable: [{ number, pages, writtenAt, digest: RESTORED_DIGEST }],
     cleared: numbers[0] ?? Math.max(1, number),
     ...(additions && { added: additions }),
   };

@@ -66,9 +66,10 @@ test.each(['hot', 'cold', 'lake'])('all records and settings come back if %s is 
     const restored = await archive(`${RESTORE} --engine ${first} --json`);
     expect(JSON.parse(restored.out)).toMatchObject({ missing: [], notRestored: [] });
     expect(restored.out).not.toContain('changed');
-    // scripts for earlier releases name one store after the other
     const second = first === 'lake' ? 'cold' : 'lake';
-    expect(await archive(`${RESTORE} --engine ${second}`)).toMatchObject({ code: 0, error: '' });
+    expect(await archive(`${RESTORE} --engine ${second}`)).toMatchObject({
+      error: expect.stringContaining('already exists'),
+    });
     const node = await start();
     expect(await recordsOf(node, 'orders')).toEqual(['0 old', '1 new']);
     expect(await recordsOf(node, 'audit')).toEqual(['0 a', '1 b', '2 c']);
