@@ -60,7 +60,7 @@ function Figures({ point }: { readonly point: Point | undefined }): View {
     'Records/s': count(point?.writtenRecords),
     'Written/s': size(point?.writtenBytes),
     'Read/s': size(point?.readBytes),
-    Connections: count(builtIn && sum([...builtIn, ...Object.values(point.plugInConnections ?? {})])),
+    Connections: count(builtIn && sum([...builtIn, ...Object.values(point.plugInConnections)])),
     Topics: count(topics),
     Stored: [
       size(stored && sum(stored.engines.map(({ storedBytes = 0 }) => storedBytes))),
@@ -70,7 +70,7 @@ function Figures({ point }: { readonly point: Point | undefined }): View {
 }
 
 function chartsOf(plugIns: readonly string[]): ChartProps[] {
-  const ofPlugIns = plugIns.map((name) => [name, (point: Point) => point.plugInConnections?.[name] ?? 0]);
+  const ofPlugIns = plugIns.map((name) => [name, (point: Point) => point.plugInConnections[name] ?? 0]);
   return [
     { title: 'Records/s', lines: { written: (point) => point.writtenRecords }, format: count },
     {

@@ -14,7 +14,7 @@ import { unusedAdminPassword, useAdminPassword } from '../features/access/first-
 import { setMonitorUser } from '../features/access/monitor-user.ts';
 import { NodeAccess } from '../features/access/node-access.ts';
 import { limitRuleAge } from '../features/access/rule-age.ts';
-import { watchStoredRules } from '../features/access/stored-rule-watch.ts';
+import { watchStoredRules } from '../stored/invalid-rules.ts';
 import { clusterIdOf } from './cluster-id.ts';
 import { refuseOtherCluster } from './data-directory.ts';
 import { removeSelf } from './disposable.ts';

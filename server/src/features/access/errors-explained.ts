@@ -8,7 +8,7 @@ export const ERRORS: Explanations = {
   },
   OWNER_MISSING: {
     means:
-      'Logins are required, but an anonymous client or the release 015ad3f6 has left a session, dead-letter route or cron message that belongs to no user.',
+      'Logins are required, but a session, dead-letter route or cron message belongs to no user, for example because an anonymous client created it.',
     todo: 'To assign it, log in as its owner and resume the session, declare the queue again, or run `robust-server topic alter --dead-letter-topic`. To end it, use `session delete` or `later cancel`, or remove the route.',
   },
   RULES_OUTDATED: {
@@ -61,8 +61,7 @@ export const ERRORS: Explanations = {
     todo: 'Use limits greater than 0, and omit those that should not apply.',
   },
   RULE_INVALID: {
-    means:
-      'An access rule is not valid. The message says why. As a warning: an earlier release has stored a rule that can never match.',
+    means: 'An access rule is not valid. The message says why. As a warning: a stored rule can never match.',
     todo: 'Correct the rule; `robust-server acl add --help` shows examples. `acl ls` points out invalid stored rules, and `acl delete` removes them.',
   },
   TENANT_UNKNOWN: {

@@ -31,7 +31,7 @@ const SEARCHES: Readonly<Record<string, Search>> = {
   },
 };
 
-/** Once logins are required, warns of what anonymous clients and the first releases have left without an owner. */
+/** Once logins are required, warns of what has no owner, such as the sessions of anonymous clients. */
 export function warnOfMissingOwners(context: AdminContext, parts: NodeParts): void {
   const { access } = context;
   let isSearching = false;

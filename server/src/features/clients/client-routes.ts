@@ -71,11 +71,7 @@ export function clientRoutes(app: FastifyInstance, context: AdminContext): void 
         search,
         after,
       });
-      // a node of an earlier release ignores `protocol` and `after`
-      const all = answers
-        .flatMap(({ answer, ...node }) => answer.map((client) => ({ ...client, ...node })))
-        .filter((client) => (protocol ?? client.protocol) === client.protocol)
-        .filter((client) => after === undefined || sortKeyOf(client) > after);
+      const all = answers.flatMap(({ answer, ...node }) => answer.map((client) => ({ ...client, ...node })));
       if (after !== undefined) all.sort((a, b) => (sortKeyOf(a) < sortKeyOf(b) ? -1 : 1));
       const [clients, more] = [all.slice(0, maxResults), all.length > maxResults];
       const last = more && after !== undefined ? clients.at(-1) : undefined;

@@ -15,7 +15,7 @@ export interface TrafficJson extends Omit<TrafficReport, 'uptimeMs'> {
   readonly cost: number;
   /** At each node's average rate. */
   readonly perMonth: number;
-  /** Nodes that did not respond, or run a release without the counter. */
+  /** Nodes that did not respond. */
   readonly uncounted?: readonly number[];
 }
 

@@ -18,8 +18,8 @@ export interface Point {
   readonly kafkaConnections: number;
   readonly amqpConnections: number;
   readonly rocketmqConnections: number;
-  /** By the instance name of each broker plug-in that uses `serveProtocol`. Older nodes do not send it. */
-  readonly plugInConnections?: Readonly<Record<string, number>>;
+  /** By the instance name of each broker plug-in that uses `serveProtocol`. */
+  readonly plugInConnections: Readonly<Record<string, number>>;
   readonly residentBytes: number;
   /** Event loop utilization, from 0 to 1. */
   readonly busy: number;

@@ -4,12 +4,12 @@ import {
   type ConsumerGroup,
   type ConsumerGroupDetails,
   type ConsumerGroups,
-  type ErrorJson,
   type GroupPosition,
   hasRole,
   type Nodes,
   packError,
   RobustError,
+  type SerializedError,
   unpackError,
 } from '@robustmq/core';
 import { JSON_CODEC, Service } from '@robustmq/core/internal';
@@ -38,8 +38,7 @@ type GroupRequest =
   | { readonly what: 'delete'; readonly group: string }
   | { readonly what: 'reset'; readonly group: string; readonly positions: readonly GroupPosition[] };
 
-/** `refused` is a `SerializedError`. Nodes on the older release 015ad3f6 send only its code, message and hint. */
-type GroupResponse = { readonly value: unknown } | { readonly refused: ErrorJson };
+type GroupResponse = { readonly value: unknown } | { readonly refused: SerializedError };
 
 /** The consumer groups of a cluster. Each node coordinates some of them. */
 export class ClusterGroups implements ConsumerGroups {
@@ -145,7 +144,7 @@ export class ClusterGroups implements ConsumerGroups {
     // the kind of request determines the response type
     if (node === this.#options.node) return (await this.#handleLocally(request)) as Answer;
     const answer = await this.#service.call(node, request, { timeoutMs: TIMEOUT_MS });
-    if ('refused' in answer) throw unpackError({ retryable: false, ...answer.refused });
+    if ('refused' in answer) throw unpackError(answer.refused);
     return answer.value as Answer;
   }
 }

@@ -13,7 +13,7 @@ import { settlesWithin, withoutExpired } from '@robustmq/core/internal';
 import type { AdminContext } from '../../admin/context.ts';
 import type { NodeReports } from '../../admin/node-reports.ts';
 
-type ShardEnds = Record<string, ShardOffsets | number | undefined>;
+type ShardEnds = Record<string, ShardOffsets | undefined>;
 
 /** A group's lag: the offsets between its committed offset and the log end, excluding deleted and skipped ones. */
 export interface Lag {
@@ -101,9 +101,9 @@ export class LagReader {
     const key = `${topic.id}/${index}`;
     const end = this.#storage.offsetsInMemory(topic, index) ?? others.find((ends) => key in ends)?.[key];
     if (end === undefined && this.#closedShards.size < MAX_CLOSED_SHARDS) this.#closedShards.set(key, { topic, index });
-    return typeof end === 'object'
-      ? { records: lagFrom(offset, withoutExpired(end)), unknownShards: 0 }
-      : lagBetween(offset, end);
+    return end === undefined
+      ? { records: 0, unknownShards: 1 }
+      : { records: lagFrom(offset, withoutExpired(end)), unknownShards: 0 };
   }
 }
 
@@ -118,17 +118,16 @@ export function addLag(one: Lag, other: Lag): Lag {
 }
 
 /**
- * Offsets of the shards in memory, by `topic id/shard`. Nodes of earlier versions request and return only the end
- * offset.
+ * Offsets of the shards in memory, by `topic id/shard`.
+ * @param _request without it, a node of the last release returns only end offsets
  */
-export async function ownEnds(context: AdminContext, wanted: 'offsets' | undefined): Promise<ShardEnds> {
+export async function ownEnds(context: AdminContext, _request: 'offsets'): Promise<ShardEnds> {
   const storage = context.storage();
   const pace = new Pace(context.clock);
   const ends: ShardEnds = {};
   for (const topic of [...storage.topics()])
     for (let index = 0; index < topic.shards; index++) {
-      const offsets = storage.offsetsInMemory(topic, index);
-      ends[`${topic.id}/${index}`] = wanted === undefined ? offsets?.committed : offsets;
+      ends[`${topic.id}/${index}`] = storage.offsetsInMemory(topic, index);
       await pace.step();
     }
   return ends;

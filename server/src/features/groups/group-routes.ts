@@ -61,7 +61,7 @@ export interface GroupsJson {
 /** One group in the list of consumer groups. */
 export interface GroupJson {
   readonly group: string;
-  /** The group protocol. Absent if the coordinator runs an older release. */
+  /** The group protocol, if the broker has several. */
   readonly type?: string;
   readonly state: string;
   readonly members: number;

@@ -72,8 +72,7 @@ export function sessionRoutes(app: FastifyInstance, context: AdminContext): void
       const { limit: limitText = '100', search = '', after = '' } = request.query;
       const limit = parseLimit(limitText, MAX_SESSIONS);
       const { answers, ...silent } = complete(await reports.all(ownSessions, { most: limit + 1, search, after }));
-      // a node of an earlier release ignores `after`
-      const all = answers.flatMap(({ answer }) => answer).filter(({ clientId }) => clientId > after);
+      const all = answers.flatMap(({ answer }) => answer);
       const sessions = all.sort((a, b) => (a.clientId < b.clientId ? -1 : 1)).slice(0, limit);
       const next = all.length > limit ? sessions.at(-1)?.clientId : undefined;
       return { sessions, more: next !== undefined, ...(next !== undefined && { next }), ...silent };

@@ -48,13 +48,12 @@ test('patterns grant to later users unless that is turned off, and wider access 
     await writeFiles(cwd, { passwd: [`meter:${HASH}`, `link:${HASH}`], acl: ['pattern all/#'] });
     expect((await run(NARROW)).error).toMatch(/"link" is the login of this node's bridge.*only to the imported/s);
     expect([await mayPublish('meter'), await mayPublish('other')]).toEqual([true, false]);
-    expect((await run(`${NARROW} --patterns-for-all`)).code).toBe(2);
     const before = JSON.parse((await run('acl ls --json')).out);
     await run(IMPORT);
     await run('user add later --role none --password-file -', 's3cret');
     expect([await mayPublish('other'), await mayPublish('later')]).toEqual([true, true]);
     expect(JSON.parse((await run('acl ls --json')).out)).toEqual(expect.arrayContaining(before));
-    expect((await run(`${IMPORT} --patterns-for-all`)).out).toContain('Rules: 0 added, 2 unchanged');
+    expect((await run(IMPORT)).out).toContain('Rules: 0 added, 2 unchanged');
     expect((await run(NARROW)).error).toContain('grant pattern lines to all users: 2');
   });
 });

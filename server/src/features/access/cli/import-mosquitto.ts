@@ -14,7 +14,7 @@ import { usage } from '../../../cli/parse.ts';
 import { readInput } from '../../../cli/read-input.ts';
 import { printable } from '../../../cli/table.ts';
 import { ACCESS_IMPORT } from '../access-json.ts';
-import type { ImportReport, MosquittoImport } from '../mosquitto/import.ts';
+import type { ImportReport } from '../mosquitto/import.ts';
 import type { Finding } from '../mosquitto/lines.ts';
 
 const MAX_FILE_BYTES = 128 * 1024 * 1024;
@@ -30,7 +30,6 @@ export const importMosquitto: Command = {
     'plain-text': { help: 'Also import passwords that are not hashed, which mosquitto ignores' },
     overwrite: { help: 'Replace users that have another password or role (never admins), and restore deleted ones' },
     narrow: { help: "Limit the rules that an earlier import made from this ACL file to MQTT's own topics" },
-    'patterns-for-all': { help: 'Let pattern lines grant to every user of the cluster. This is the default' },
     'patterns-for-imported': {
       help: 'Let pattern lines grant only to the users in the files, and to anonymous clients',
     },
@@ -63,7 +62,7 @@ export const importMosquitto: Command = {
       role,
       overwrite: flags.has('overwrite'),
       narrow: flags.has('narrow'),
-      patternsFor: patternsIn(call),
+      limitsPatterns: call.flags.has('patterns-for-imported'),
       validateOnly: flags.has('dry-run'),
     };
     const admin = new AdminClient(call);
@@ -88,12 +87,6 @@ function roleIn({ flags }: Call): Role {
     importMosquitto,
     'give --acl FILE, or --role write, read or none. The role write allows all topics, in every protocol',
   );
-}
-
-function patternsIn({ flags }: Call): MosquittoImport['patternsFor'] {
-  const [scope, other] = (['all', 'imported'] as const).filter((one) => flags.has(`patterns-for-${one}`));
-  if (other !== undefined) throw usage(importMosquitto, 'give either --patterns-for-all or --patterns-for-imported');
-  return scope;
 }
 
 async function fileIn({ flags, io }: Call, flag: string): Promise<Uint8Array | undefined> {

@@ -168,7 +168,7 @@ class Translation {
 
   #add(user: string, entry: AclEntry): void {
     const effect = isDenial(entry) ? 'deny' : 'allow';
-    // other filters cannot reach beyond MQTT's own topics, and stay readable for earlier releases
+    // other filters cannot reach beyond MQTT's own topics
     const limit = effect === 'allow' && mayNameTopic(entry.filter) && { mqttOnly: true };
     for (const operation of OPERATIONS[entry.access])
       this.#put({ effect, user, host: '*', operation, resource: 'mqtt-topic', name: entry.filter, ...limit });

@@ -17,7 +17,8 @@ export interface MosquittoImport extends ImportOptions {
   /** Must have no errors. */
   readonly acl: AclFile | undefined;
   readonly role: Role;
-  readonly patternsFor?: 'all' | 'imported' | undefined;
+  /** Pattern lines grant only to the imported users. */
+  readonly limitsPatterns?: boolean;
 }
 
 export interface ImportReport {
@@ -32,7 +33,7 @@ type UserResult = AccessImportResultJson['users'][number];
 
 /** Adds the rules before the users, so that no user can log in without its denials. */
 export async function importMosquittoFiles(job: MosquittoImport, send: SendImport): Promise<ImportReport> {
-  const { passwords, acl, role, overwrite = false, validateOnly = false, narrow = false } = job;
+  const { passwords, acl, role, overwrite = false, validateOnly = false, narrow = false, limitsPatterns = false } = job;
   const entries = passwords?.entries ?? [];
   const importUsers = (some: readonly PasswordEntry[], options: ImportOptions): Promise<Outcome[]> =>
     sendUsers(some, role, (users) => send({ users, ...options }));
@@ -44,8 +45,6 @@ export async function importMosquittoFiles(job: MosquittoImport, send: SendImpor
   const withheld = new Set([...listed, ...others.filter(isDeleted).map(({ entry }) => entry.name)]);
   for (const { entry, result } of planned) if (result.outcome !== 'skipped') withheld.delete(entry.name);
   const node = await send({ validateOnly: true });
-  const { patternsFor = 'all' } = job;
-  const limitsPatterns = patternsFor === 'imported';
   const { rules = [], findings = [] } =
     acl === undefined ? {} : rulesOfAcl(acl, { names: listed, withheld, limitsPatterns });
 
@@ -178,6 +177,6 @@ async function patternWarnings(acl: AclFile | undefined, isLimited: boolean, sen
   return [
     stored > 0
       ? `rules from an earlier import that grant pattern lines to all users: ${stored}. Remove them with acl delete`
-      : 'pattern lines grant only to the imported users. To include later users and certificates, add --patterns-for-all',
+      : 'pattern lines grant only to the imported users. To include later users and certificates, omit --patterns-for-imported',
   ];
 }

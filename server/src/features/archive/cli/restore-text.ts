@@ -39,7 +39,7 @@ export function missingText(ranges: readonly MissingRange[], late: readonly Late
 /** Applies only before the restore, which locks the old cluster out of its stores. */
 export function unsealedAdvice(ranges: readonly MissingRange[], late: readonly LateAppends[]): string {
   if (late.length === 0 && ranges.every(({ unsealedIn }) => unsealedIn === undefined)) return '';
-  return 'The write-ahead objects of these records are missing, damaged or from release 0.1.1 or earlier. If the old cluster can still run, stop it cleanly, which seals them. Otherwise a snapshot may have them.\n';
+  return 'The write-ahead objects of these records are missing, damaged or without an index. If the old cluster can still run, stop it cleanly, which seals them. Otherwise a snapshot may have them.\n';
 }
 
 function sourceOf({ lostFrom, unsealedIn }: MissingRange): string {

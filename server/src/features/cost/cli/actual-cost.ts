@@ -57,7 +57,7 @@ export async function printCostOfTopic(
   return printResult(call, cost, () => `${storedText([cost])}\n${outlook}`);
 }
 
-/** For `topic describe`, which must also work on an older node and while the sizes cannot be read. */
+/** For `topic describe`, which must also work while the sizes cannot be read. */
 export async function costIfAvailable(call: Call, name: string): Promise<TopicCostJson | undefined> {
   try {
     const cost = await new AdminClient(call).json<TopicCostJson>('GET', costPath(name));

@@ -1,5 +1,5 @@
 import type { QueueSummary } from '@robustmq/broker-common';
-import { ambiguityHint, formatUnit, parseUnit, RobustError } from '@robustmq/core/internal/cli';
+import { ambiguityHint, formatUnit, parseUnit } from '@robustmq/core/internal/cli';
 import { BACKLOGS, QUEUES } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';
 import { RETRIED_YES_FLAG, withConfirmation } from '../../../cli/ask.ts';
@@ -28,14 +28,11 @@ const queueLs: Command = {
   async run(call) {
     const kind = call.flags.get('kind');
     if (kind !== undefined && !KINDS.includes(kind)) throw usage(queueLs, `--kind must be one of ${KINDS.join(', ')}`);
-    if (kind === undefined && call.flags.has('json')) return listShareGroups(call);
-    const listing = await fetchBacklogs(call, kind).catch((error: unknown) => {
-      // a node of an earlier release
-      if (kind === undefined && error instanceof RobustError && error.code === 'NOT_FOUND') return undefined;
-      throw error;
-    });
-    if (listing === undefined) return listShareGroups(call);
-    const { queues, isComplete } = listing;
+    if (kind === undefined && call.flags.has('json')) {
+      const { queues } = await new AdminClient(call).get<{ queues: QueueSummary[] }>(QUEUES);
+      return printResult(call, queues, () => '');
+    }
+    const { queues, isComplete } = await fetchBacklogs(call, kind);
     const hasHeld = queues.some(({ held }) => held);
     const head = ['QUEUE', 'MEMBERS', 'KIND', 'VHOST', 'READY', 'UNACKED', 'OLDEST', ...(hasHeld ? ['HELD'] : [])];
     const rows = queues.map((queue) => [
@@ -186,12 +183,6 @@ async function fetchBacklogs(call: Call, kind = 'all'): Promise<{ queues: Backlo
   }
   warnIfIncomplete(call, silent.size > 0 ? [...silent] : undefined);
   return { queues, isComplete: silent.size === 0 };
-}
-
-async function listShareGroups(call: Call): Promise<ReturnType<typeof printResult>> {
-  const { queues } = await new AdminClient(call).get<{ queues: QueueSummary[] }>(QUEUES);
-  const rows = queues.map(({ name, members }) => [name, members]);
-  return printResult(call, queues, () => (rows.length > 0 ? table(['QUEUE', 'MEMBERS'], rows) : NO_QUEUES));
 }
 
 function settingsText({ settings, own }: QueueSettingsJson): string {

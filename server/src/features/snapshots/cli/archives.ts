@@ -38,7 +38,7 @@ export async function openArchives(
   const added = (addedEngines as SavedEngines | undefined)?.instances ?? [];
   const tiers: ArchiveTier[] = [];
   const unread: Record<string, string> = {};
-  // up to release 0.1.1, a snapshot does not name them
+  // if the snapshot does not name its archives, any configured one may be among them
   const instances = new Set(
     archives ? Object.keys(archives) : config.engines.filter(hasManifests).map(({ name }) => name),
   );

@@ -4,7 +4,7 @@ import { AdminClient } from '../../../cli/admin-client.ts';
 import type { Call } from '../../../cli/command.ts';
 import type { EffectsJson } from '../effects.ts';
 
-/** Undefined if the node cannot say, such as one of an older release. The command itself then reports any error. */
+/** Undefined if the node cannot say. The command itself then reports any error. */
 export function askEffects(call: Call, topicPath: string, body: object): Promise<EffectsJson | undefined> {
   return new AdminClient(call).json<EffectsJson>('POST', `${topicPath}/effects`, body).catch((error: unknown) => {
     if (!(error instanceof RobustError)) throw error;

@@ -1,7 +1,7 @@
 import type { Access, Rule } from '@robustmq/broker-common';
 import type { Logger } from '@robustmq/core';
-import type { Problem } from '../../node/readiness.ts';
-import { ruleProblem } from './rule-problem.ts';
+import { ruleProblem } from '../features/access/rule-problem.ts';
+import type { Problem } from '../node/readiness.ts';
 
 /**
  * Logs each stored rule that can never match, which earlier releases accepted.
