@@ -14,15 +14,15 @@ export type InternalTopic = (typeof INTERNAL_TOPICS)[number];
 // a cast, because a new member of the public union would break programs that handle each of its members
 export const PRESENCE_TOPIC: InternalTopic = '__robust.mqtt.presence' as InternalTopic;
 
-/** The pages of MQTT's name index. Like {@link HELD_PREFIX}, the name hides it from release 0.1.1's subscribers. */
+/** The pages of MQTT's name index. The name has the form of {@link HELD_PREFIX}. */
 export const NAME_INDEX_TOPIC: InternalTopic =
   '.bridge-dead.internal-index-of-the-messages-that-offline-mqtt-sessions-have-missed' as InternalTopic; // as above
 
 export const ALL_INTERNAL_TOPICS: readonly InternalTopic[] = [...INTERNAL_TOPICS, PRESENCE_TOPIC, NAME_INDEX_TOPIC];
 
 /**
- * Release 0.1.1 takes these for dead-letter topics, so it keeps them and hides them from MQTT subscribers. The second
- * part is longer than a bridge's name can be, so no real dead-letter topic matches.
+ * Stored topics have this name, although they are not dead-letter topics. The second part is longer than a bridge's
+ * name can be, so no real dead-letter topic matches.
  */
 const HELD_PREFIX = '.bridge-dead.held-messages-that-the-other-broker-has-refused-as-not-authorized.';
 

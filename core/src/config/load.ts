@@ -18,9 +18,10 @@ import { resolvePaths } from './relative-paths.ts';
 import { CORE_SCHEMA } from './schema.ts';
 import { snapshotIssues, snapshotsOf } from './snapshots.ts';
 import { sourceIssues, sourcesOf } from './sources-schema.ts';
+import { unexpandedForms } from './stored/unexpanded-passwords.ts';
 import { tablesOf } from './tables-schema.ts';
 import { applyTypes } from './typed-values.ts';
-import { expandVariables, referencesIn, unexpandedForms, variableWarnings, withVariableIssues } from './variables.ts';
+import { expandVariables, referencesIn, variableWarnings, withVariableIssues } from './variables.ts';
 
 export interface LoadConfigOptions {
   readonly file?: string | undefined;

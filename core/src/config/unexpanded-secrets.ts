@@ -25,7 +25,7 @@ export function findUnexpandedSecrets({ draft, engines, engineTemplates = [], br
   ];
 }
 
-/** The texts that an earlier release may have stored as the password of `admin`. */
+/** The texts that must not stay the stored password of `admin`. See stored/unexpanded-passwords.ts. */
 export function unexpandedAdminPasswords({ draft, access }: Config): readonly string[] {
   return [...draft.unexpandedAdminPasswords, access.adminPassword ?? ''];
 }
@@ -58,7 +58,7 @@ function problemOf(draft: Draft, path: Path, secrets: readonly string[]): Proble
   if (expansion === undefined) return NOT_EXPANDED;
   if (expansion.problem !== undefined) {
     const hint = `A secret needs a variable that has a value, written as \${NAME}`;
-    const ofAdmin = '. Keep the reference, so that the node can replace this text if an earlier release stored it';
+    const ofAdmin = '. Keep the reference, so that the node can replace this text if it is the stored password';
     return { ...expansion.problem, hint: dotted(path) === 'access.adminPassword' ? hint + ofAdmin : hint };
   }
   // the text is either escaped, or the value of a variable

@@ -2,7 +2,7 @@
 import { childrenOf, type Draft, type Expansion, type Json, type Path, type Problem, valueIssue } from './draft.ts';
 import type { ConfigIssue } from './issue.ts';
 
-type Environment = Readonly<Record<string, string | undefined>>;
+export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** The first group is the escape. One level of braces may be inside, for defaults such as `${B}` or `a/{key}`. */
 export const REFERENCE: RegExp = /(\$?)\$\{((?:[^{}\n]|\{[^{}\n]*\})*)\}/g;
@@ -12,12 +12,6 @@ const NAME_AND_DEFAULT = /^([A-Za-z_][A-Za-z0-9_]*)(?::-(.*))?$/;
 /** Names of settings and variables that hold a secret, whether or not a schema says so. */
 const SECRET_NAME = /passw|passphrase|secret|credential|(token|key|pass|pwd?)$/i;
 const URL_WITH_SECRET = /:\/\/.*[@?]/s;
-
-const USUAL_NAMES = ['', 'ROBUST_', 'ROBUSTMQ_', 'MQ_', 'BROKER_'].flatMap((prefix) =>
-  ['PASSWORD', 'ADMIN_PASSWORD', 'ADMIN_PASS', 'ADMIN_PW'].map((name) => prefix + name),
-);
-const MAX_GUESSED_NAMES = 50;
-const MAX_VARIED_NAMES = 6;
 
 /**
  * Expands the values that came from the file. It runs after parsing, so a variable cannot change the structure of the
@@ -71,28 +65,13 @@ export function withVariableIssues(draft: Draft, issues: readonly ConfigIssue[])
   return [...unexpanded, ...issues.filter((issue) => !unexpanded.some(({ path }) => path === issue.path))];
 }
 
-/**
- * The texts that 0.1.1 and earlier may have used as the admin's password: `written` with any of its variables missing,
- * and references to the variables that may have been meant for it.
- */
-export function unexpandedForms(written: Json | undefined, env: Environment): string[] {
-  const likely = Object.keys(env).filter((name) => /pass|pw$|secret|admin/i.test(name));
-  const guesses = [...USUAL_NAMES, ...likely.slice(0, MAX_GUESSED_NAMES)].map((name) => `\${${name}}`);
-  if (typeof written !== 'string') return guesses;
-  const names = [...new Set(expand([], written, {}).names)].slice(0, MAX_VARIED_NAMES);
-  let environments = [env];
-  for (const name of names) environments = environments.flatMap((one) => [one, { ...one, [name]: undefined }]);
-  const otherDialects = names.flatMap((name) => [`\${${name}}`, `$${name}`, `$(${name})`]);
-  return [written, ...environments.map((one) => expand([], written, one).value), ...otherDialects, ...guesses];
-}
-
 /** The names of the variables that `value` refers to, at any depth. */
 export function referencesIn(value: Json): string[] {
   if (typeof value !== 'string') return childrenOf(value).flatMap(([, inner]) => referencesIn(inner));
   return expand([], value, {}).names.slice();
 }
 
-function expand(path: Path, written: string, env: Environment): Expansion {
+export function expand(path: Path, written: string, env: Environment): Expansion {
   const names: string[] = [];
   const problems: Problem[] = [];
   const replace = (text: string): string =>

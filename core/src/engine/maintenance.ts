@@ -9,10 +9,10 @@ export interface MaintainOptions {
   readonly configs?: SegmentConfigs;
   /**
    * `storage.eraseWithinMs`, for engines whose own log keeps deleted records. Erase them within a quarter of it after
-   * `delete`. Older releases do not provide it.
+   * `delete`. If absent, the call sets no deadline.
    */
   readonly eraseWithinMs?: number;
-  /** Call this before `maintain` resolves if work that is due remains. Older releases do not provide it. */
+  /** Call this before `maintain` resolves if work that is due remains. Absent if the caller does not ask. */
   readonly unfinished?: (work: UnfinishedMaintenance) => void;
 }
 

@@ -160,7 +160,7 @@ export class Mirrors {
 
   /** Adds shards, and replaces the source's settings. Costs nothing if neither has changed. @throws as `alterTopic` */
   async update(topic: Topic, { shards = 0, settings, details }: Partial<SourceTopic>): Promise<Topic> {
-    // older releases dated all copies by their timestamps
+    // until a mirror has details, its copies are dated by their timestamps
     const datedSince = details?.kind === 'robustmq' ? Math.floor(this.#environment.clock.wall()) : 0;
     const updated = (mirror: MirrorRow): MirrorRow => ({
       ...rememberCompaction(mirror, topic),

@@ -1,8 +1,7 @@
 /** Topics in which brokers keep their own state. */
 import { NO_ARCHIVE, type Topic, type TopicOverrides } from '../adapter.ts';
-import { ALL_INTERNAL_TOPICS, type InternalTopic, isHeldTopic, NAME_INDEX_TOPIC } from '../broker/internal-names.ts';
+import { ALL_INTERNAL_TOPICS, type InternalTopic, isHeldTopic } from '../broker/internal-names.ts';
 import type { EngineInstance } from '../engine/instance.ts';
-import { NO_TABLE } from './tables/settings.ts';
 
 /** The names of Kafka's own internal topics. They are reserved, because tools treat them as internal. */
 const KAFKA_INTERNAL_TOPICS = ['__consumer_offsets', '__transaction_state'];
@@ -37,30 +36,21 @@ export function reserveFor({ name, internal }: Topic): { readonly mayUseReserve?
 }
 
 export const DEFAULT_INTERNAL_SHARDS = 16;
-/** The id of a delayed message has at most two digits for its shard of `__later`, also on nodes of earlier releases. */
+/** The id of a delayed message has at most two digits for its shard of `__later`. */
 export const MAX_INTERNAL_SHARDS = 100;
 
 /**
- * The shard count of the internal topics that exist, which new ones adopt. Their counts differ only if a node of an
- * earlier release has created one. That is harmless, because keys are routed by the count of their own topic.
+ * The shard count of the internal topics that exist, which new ones adopt. Different counts are harmless, because keys
+ * are routed by the count of their own topic.
  */
 export function existingInternalShards(topic: (name: string) => Topic | undefined): number | undefined {
   const counts = ALL_INTERNAL_TOPICS.flatMap((name) => topic(name)?.shards ?? []);
   return counts.length === 0 ? undefined : Math.max(...counts);
 }
 
-/** Release 0.1.1 does not know that the topic is internal, and would give it the expiry and the table of a rule. */
-const NO_EXPIRY_OR_TABLE: TopicOverrides = { messageTtlMs: -1, table: { to: NO_TABLE } };
-
 const TOMBSTONE_MS = 60_000;
-
-/**
- * Lag monitors read the tombstones of `__groups`, and Kafka keeps those for a day. The stored default is replaced when
- * it is read, so that this also applies to a topic that an earlier release created.
- */
-export function deleteRetentionOf(name: string, storedMs: unknown): unknown {
-  return name === '__groups' && storedMs === TOMBSTONE_MS ? 86_400_000 : storedMs;
-}
+/** Lag monitors read the tombstones of `__groups`, and Kafka keeps those for a day. */
+export const GROUP_TOMBSTONE_MS = 86_400_000;
 
 /** Everything is set on the topic itself, so that rules written for users' topics cannot change it. */
 export function internalSettings(name: InternalTopic, engine: string, maxBatchBytes: number): TopicOverrides {
@@ -71,13 +61,12 @@ export function internalSettings(name: InternalTopic, engine: string, maxBatchBy
     // startup reads about two segments per shard, however little live data there is: 128 MiB in total, about 2 s
     segment: { bytes: 4 * 1024 * 1024, ms: 24 * 60 * 60 * 1000 },
     cleanup: 'compact',
-    deleteRetentionMs: TOMBSTONE_MS,
+    deleteRetentionMs: name === '__groups' ? GROUP_TOMBSTONE_MS : TOMBSTONE_MS,
     minCompactionLagMs: 0,
     minDirtyRatio: 0.5,
     maxMessageBytes: TOPICS_WITH_USER_MESSAGES.has(name) ? maxBatchBytes : Math.min(1024 * 1024, maxBatchBytes),
     archive: { to: NO_ARCHIVE },
-    ...(isHeldTopic(name) && { ...NO_EXPIRY_OR_TABLE, shards: 1, cleanup: 'delete', maxMessageBytes: maxBatchBytes }),
-    ...(name === NAME_INDEX_TOPIC && NO_EXPIRY_OR_TABLE),
+    ...(isHeldTopic(name) && { shards: 1, cleanup: 'delete', maxMessageBytes: maxBatchBytes }),
   };
 }
 

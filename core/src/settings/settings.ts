@@ -4,7 +4,7 @@
  */
 
 import { NO_ARCHIVE, type TopicOverrides, type TopicSettings } from '../adapter.ts';
-import { deleteRetentionOf, isInternal } from './internal.ts';
+import { isInternal } from './internal.ts';
 import { DEFAULT_MESSAGE_BYTES, type TopicPolicy, type TopicRule } from './policy.ts';
 import { queueOfSeparateTopic } from './separate-queues.ts';
 import { NO_TABLE, TABLE_DIRECTORY } from './tables/settings.ts';
@@ -110,7 +110,7 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
     retention: { ms: values['retention.ms'], bytes: values['retention.bytes'] },
     segment: { bytes: values['segment.bytes'], ms: values['segment.ms'] },
     cleanup: values.cleanup,
-    deleteRetentionMs: deleteRetentionOf(name, values.deleteRetentionMs),
+    deleteRetentionMs: values.deleteRetentionMs,
     minCompactionLagMs: values.minCompactionLagMs,
     ...(values.maxCompactionLagMs !== undefined && { maxCompactionLagMs: values.maxCompactionLagMs }),
     minDirtyRatio: values.minDirtyRatio,

@@ -1,4 +1,4 @@
-/** Finds a loss that left no mark: after a change of the configuration file, or by a node of an older release. */
+/** Finds a loss that left no mark, as after a change of the configuration file. */
 import type { Topic } from '../adapter.ts';
 import { isHeldByQueue } from '../settings/hold.ts';
 import { isInternal } from '../settings/internal.ts';

@@ -7,7 +7,7 @@ import type { Random } from '../runtime/world.ts';
 const BLOCK_SIZE = 1000;
 const KEY = 'producer-ids';
 const MAX_TRIES = 20;
-/** Exists once the cluster has moved to a range of its own. Older releases would drop a field in the counter's row. */
+/** Exists once the cluster has moved to a range of its own. */
 const OWN_RANGE_KEY = 'producer-id-range';
 /** Far above the ids of clusters that count from 0, also after many restores, and far below 2^53. */
 export const MIN_JUMP: number = 2 ** 44;

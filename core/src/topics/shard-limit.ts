@@ -1,6 +1,6 @@
 /**
- * The limit on the shards of all topics together. Released versions accepted any number, so by default exceeding it is
- * only a warning, and `storage.maxShards` makes it an error.
+ * The limit on the shards of all topics together. By default, exceeding it is only a warning.
+ * `storage.maxShards` makes it an error.
  */
 import type { StorageProblem } from '../engine/status.ts';
 import { isStorageError, RobustError, StorageError } from '../runtime/errors.ts';

@@ -56,7 +56,7 @@ function checkWithin(request: TopicOverrides, { archive, cleanup }: TopicSetting
     throw new StorageError('TOPIC_INVALID', 'archive.within is set, but archive.to is none', {
       hint: 'Name the archive with archive.to (--archive-to)',
     });
-  // earlier releases accept these settings, because their compacted topics do not inherit `within`
+  // a compacted topic is refused only if the request itself sets `within`, so that a rule for all topics can set it
   if (cleanup !== 'delete' && typeof request.archive?.within !== 'number') return;
   if (engines.get(archive.to)?.hasMinimumDuration === true)
     throw new StorageError(

@@ -62,7 +62,7 @@ export function isPartlyTrimmed(environment: ShardEnvironment, row: SegmentRow, 
   return isInside && row.state === 'SEALED' && hasTrimmedRecords({ logStart, environment }, row);
 }
 
-/** Earlier releases and restores do not record the time of a trim, so it is due at once. */
+/** A trim without a recorded time, as after a restore, is due at once. */
 function hasUndatedTrim({ environment, store, rows, logStart }: LogView): boolean {
   const row = rows.find(({ end }) => end > logStart);
   return store.head.trimmedAt === undefined && row !== undefined && isPartlyTrimmed(environment, row, logStart);

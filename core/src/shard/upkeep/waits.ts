@@ -7,7 +7,7 @@ import { readerOfRow } from './owed.ts';
 import { pinsOn } from './pinned.ts';
 
 export interface DescribedSegment extends SegmentInfo {
-  /** The pins that keep it. Absent if there are none, and from earlier releases. */
+  /** The pins that keep it. Absent if there are none. */
   readonly waitsFor?: readonly string[];
 }
 

@@ -29,10 +29,10 @@ export interface SourceSettings {
   readonly annotations?: Readonly<Record<string, string>>;
 }
 
-/** What Kafka's topic configs do not say. It is apart from them, because nodes of older releases overwrite those. */
+/** What Kafka's topic configs do not say. */
 export interface SourceDetails {
   readonly kind: 'kafka' | 'robustmq';
-  /** The source has told all of its settings, which only a recent release of ours does. */
+  /** The source has told all of its settings. Otherwise some of them are inferred. */
   readonly isComplete: boolean;
   /** The limits of the retention that the topic itself sets at a source of ours. */
   readonly ownLimits?: readonly ('ms' | 'bytes')[];
