@@ -7,7 +7,7 @@ import {
   linkedCommitOf,
   transactionOf,
 } from '../batch/transactions/control-batch.ts';
-import { followsRestore } from '../recovery/skips.ts';
+import { followsRestore } from '../recovery/stored/unmarked-skips.ts';
 import { PRODUCER_IDLE_MS } from '../shard/state/producers.ts';
 import type { ArchivedSegment, ArchivedShard } from './manifest.ts';
 import type { SegmentScanner } from './segment-scanner.ts';

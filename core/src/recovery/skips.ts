@@ -3,7 +3,6 @@
  * history assigned, so none of it may be assigned again. docs/decisions/112-lost-history.md explains the sizes.
  */
 import { MAX_OFFSET } from '../batch/check.ts';
-import type { SegmentRow } from '../chain/chain.ts';
 
 export interface Skips {
   readonly offsets: number;
@@ -21,9 +20,9 @@ export interface Skips {
 /** `rewind` is the restore of a manual snapshot by its name alone. */
 export type Procedure = 'archive' | 'snapshot' | 'rewind' | 'takeover' | 'recover' | 'disk';
 
-/** Stored chains have these two sizes, and {@link followsRestore} recognizes them. */
-const RESTORE_OFFSET_STEP = 2 ** 20;
-const RESTORE_EPOCHS = 10_000;
+/** Stored chains have these two sizes, and stored/unmarked-skips.ts recognizes them. */
+export const RESTORE_OFFSET_STEP: number = 2 ** 20;
+export const RESTORE_EPOCHS = 10_000;
 /** An upper bound on a shard's append rate. */
 const MAX_OFFSETS_PER_MS = 1000;
 
@@ -78,12 +77,4 @@ export function historyOfEpoch(epoch: number): number {
 /** An offset above all that a shard can have assigned since it ended at `end`. */
 export function offsetAfter(end: number, { offsets, offsetStep }: Skips): number {
   return Math.min(Math.ceil((end + offsets) / offsetStep) * offsetStep, MAX_OFFSET);
-}
-
-/** Whether an earlier restore skipped the offsets before `segment`. Manifests of older releases have no `gapFrom`. */
-export function followsRestore(
-  before: Pick<SegmentRow, 'epoch'>,
-  segment: Pick<SegmentRow, 'base' | 'epoch'>,
-): boolean {
-  return segment.base % RESTORE_OFFSET_STEP === 0 && segment.epoch >= before.epoch + RESTORE_EPOCHS;
 }

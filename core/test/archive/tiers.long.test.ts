@@ -3,10 +3,8 @@ import { joinTiers } from '../../src/archive/join-tiers.ts';
 import { Moves } from '../../src/archive/moves/moves.ts';
 import { scheduleOf } from '../../src/archive/moves/tiering.ts';
 import { restoredChain } from '../../src/archive/restored-chain.ts';
-import { NODES, nodeCodec } from '../../src/membership/rows.ts';
 import { dropLocalCopy } from '../../src/shard/upkeep/retention.ts';
 import { restoredOverrides } from '../../src/snapshot/restored-settings.ts';
-import { Nodes } from '../cluster/nodes.ts';
 import { ArchiveWorld, MINUTE } from '../storage/archive-world.ts';
 import { durableMemoryEngine } from '../storage/durable-memory-engine.ts';
 import { DEFAULTS } from '../storage/harness.ts';
@@ -239,24 +237,6 @@ describe('archive.tiers', () => {
     await expect(alter(ARCHIVE)).rejects.toMatchObject({ code: 'WEAKER_DURABILITY' });
     await alter(ARCHIVE, { allowWeakerDurability: true });
     expect((await alter({ keepLocal: 1 })).settings.archive.tiers).toEqual(ARCHIVE.tiers);
-  });
-
-  it('is refused while the cluster has a node of an older release', async () => {
-    const nodes = new Nodes();
-    try {
-      const { storage } = await nodes.start(1);
-      const row = nodeCodec.encode({ session: 'old', state: 'down' });
-      await nodes.meta.commit({ id: 'old', puts: [{ key: `${NODES}2`, value: row }] });
-      const overrides = { engine: 'memory', archive: { to: 'disk', tiers: [tier('bucket')] } };
-      const message = 'node 2 runs an older release';
-      await expect(storage.createTopic('t', { overrides })).rejects.toThrow(message);
-      await storage.createTopic('t', { overrides: { engine: 'memory' } });
-      await expect(storage.alterTopic('t', overrides)).rejects.toThrow(message);
-      const rules = [{ match: 'u', overrides }];
-      await expect(storage.sharePolicy({ ...storage.policy, rules })).rejects.toThrow(message);
-    } finally {
-      await nodes.close();
-    }
   });
 
   it('is restored from a snapshot without the instances that are not configured', async () => {

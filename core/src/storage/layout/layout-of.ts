@@ -1,6 +1,6 @@
 import { Moves } from '../../archive/moves/moves.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
-import { followsRestore } from '../../recovery/skips.ts';
+import { followsRestore } from '../../recovery/stored/unmarked-skips.ts';
 import type { Pace } from '../../runtime/async/pace.ts';
 import { errorToJson } from '../../runtime/errors.ts';
 import type { ShardLog } from '../../shard/log.ts';
