@@ -7,6 +7,7 @@ import { NO_ARCHIVE, type TopicOverrides, type TopicSettings } from '../adapter.
 import { isInternal } from './internal.ts';
 import { DEFAULT_MESSAGE_BYTES, type TopicPolicy, type TopicRule } from './policy.ts';
 import { queueOfSeparateTopic } from './separate-queues.ts';
+import { deleteRetentionOf } from './stored/group-tombstones.ts';
 import { NO_TABLE, TABLE_DIRECTORY } from './tables/settings.ts';
 import { DEFAULT_KEEP_LOCAL_MS, instancesOf } from './tiers.ts';
 
@@ -110,7 +111,7 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
     retention: { ms: values['retention.ms'], bytes: values['retention.bytes'] },
     segment: { bytes: values['segment.bytes'], ms: values['segment.ms'] },
     cleanup: values.cleanup,
-    deleteRetentionMs: values.deleteRetentionMs,
+    deleteRetentionMs: deleteRetentionOf(name, values.deleteRetentionMs),
     minCompactionLagMs: values.minCompactionLagMs,
     ...(values.maxCompactionLagMs !== undefined && { maxCompactionLagMs: values.maxCompactionLagMs }),
     minDirtyRatio: values.minDirtyRatio,

@@ -13,7 +13,7 @@ import { type FollowedRow, FollowedRows, type FollowedRowsOptions } from '../met
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import type { Lowered } from '../settings/deletes-more.ts';
-import { GROUP_TOMBSTONE_MS, isInternal } from '../settings/internal.ts';
+import { isInternal } from '../settings/internal.ts';
 import type { TopicPolicy } from '../settings/policy.ts';
 import { mergeOverrides, resolveSettings, valueAt } from '../settings/settings.ts';
 import { instancesOf } from '../settings/tiers.ts';
@@ -38,10 +38,7 @@ export const topicCodec: RowCodec<TopicRow> = rowCodec('T', 1, (json) => {
     throw new Error('a field is missing');
   const { overrides, mirror, promoted, lowered } = json as Partial<TopicRow>; // validated before it was written
   const optional = { ...(mirror && { mirror }), ...(promoted && { promoted }), ...(lowered && { lowered }) };
-  // releases up to 0.1.3 stored the minute of the other internal topics
-  const isOldDefault = name === '__groups' && overrides?.deleteRetentionMs === 60_000;
-  const current = isOldDefault ? { ...overrides, deleteRetentionMs: GROUP_TOMBSTONE_MS } : overrides;
-  return { id, name, shards, overrides: current ?? {}, ...optional };
+  return { id, name, shards, overrides: overrides ?? {}, ...optional };
 });
 
 export const TOPICS = 'topic/';
