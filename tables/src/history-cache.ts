@@ -1,11 +1,15 @@
+import { LRUCache } from 'lru-cache';
+
 /** Enough for about 100 tables with 250 snapshots each. */
 const MAX_CHARACTERS = 8 * 2 ** 20;
 
 /** The text of each table's last used history file. Paths are unique, and files never change. */
 export class HistoryCache {
-  /** By table id, oldest first. */
-  readonly #files = new Map<string, { readonly path: string; readonly json: string }>();
-  #characters = 0;
+  /** By table id. */
+  readonly #files = new LRUCache<string, { readonly path: string; readonly json: string }>({
+    maxSize: MAX_CHARACTERS,
+    sizeCalculation: ({ path, json }) => path.length + json.length,
+  });
 
   get(tableId: string, path: string): string | undefined {
     const file = this.#files.get(tableId);
@@ -13,17 +17,6 @@ export class HistoryCache {
   }
 
   set(tableId: string, path: string, json: string): void {
-    this.#delete(tableId);
     this.#files.set(tableId, { path, json });
-    this.#characters += json.length;
-    for (const oldest of this.#files.keys()) {
-      if (this.#characters <= MAX_CHARACTERS) return;
-      this.#delete(oldest);
-    }
-  }
-
-  #delete(tableId: string): void {
-    this.#characters -= this.#files.get(tableId)?.json.length ?? 0;
-    this.#files.delete(tableId);
   }
 }

@@ -11,6 +11,7 @@
 import { createHash, subtle } from 'node:crypto';
 import type { BlobStore } from '../engine.ts';
 import { isStorageError, RobustError } from '../runtime/errors.ts';
+import { lruCache } from '../runtime/lru-cache.ts';
 import { DamageMarks, isDamage } from './damage-marks.ts';
 import {
   type BlobRef,
@@ -41,7 +42,7 @@ export class SnapshotFolder {
   /** @internal */
   readonly marks: DamageMarks;
   /** Least recently used first. */
-  readonly #packs = new Map<string, Promise<Uint8Array | undefined>>();
+  readonly #packs = lruCache<string, Promise<Uint8Array | undefined>>(CACHED_PACKS);
 
   constructor(store: BlobStore, cluster: string) {
     this.store = store;
@@ -151,10 +152,7 @@ export class SnapshotFolder {
     const found = this.#packs.get(path) ?? this.store.get(path, MAX_BLOB_BYTES);
     // the blob is alone in its file
     if (at === undefined) return found;
-    this.#packs.delete(path);
     this.#packs.set(path, found);
-    const [oldest = ''] = this.#packs.keys();
-    if (this.#packs.size > CACHED_PACKS) this.#packs.delete(oldest);
     found.catch(() => this.#packs.delete(path));
     return found;
   }

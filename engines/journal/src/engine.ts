@@ -18,6 +18,7 @@ import {
   StorageError,
   sleep,
 } from '@robustmq/core';
+import { lruCache } from '@robustmq/core/internal';
 import { IdLocks } from '@robustmq/engine-segment-store';
 import { newCopyName } from './copy-name.ts';
 import type { CreationQueue } from './creation-queue.ts';
@@ -71,7 +72,7 @@ export class JournalEngine implements StorageEngine {
   readonly #locks = new IdLocks();
   readonly #writers = new Map<SegmentId, JournalWriter>();
   /** Cached rows of segments that were opened for reading. */
-  readonly #cachedRows = new Map<SegmentId, SegmentRow>();
+  readonly #cachedRows = lruCache<SegmentId, SegmentRow>(MAX_CACHED_ROWS);
   /** Fire-and-forget calls to replicas that are still in flight. */
   readonly #notifications = new Set<Promise<unknown>>();
   #closing: Promise<void> | undefined;
@@ -254,8 +255,6 @@ export class JournalEngine implements StorageEngine {
     try {
       const fallback = known && sleep({ clock, signal: cancelFallback.signal }, META_TIMEOUT_MS).then(() => known);
       const row = await (fallback === undefined ? load() : Promise.race([load(), fallback]));
-      const [oldest] = this.#cachedRows.keys();
-      if (this.#cachedRows.size >= MAX_CACHED_ROWS && oldest !== undefined) this.#cachedRows.delete(oldest);
       this.#cachedRows.set(id, row);
       return row;
     } finally {

@@ -1,6 +1,6 @@
 import { LogLimit } from '@robustmq/broker-common';
-import { lruSet } from '@robustmq/broker-common/internal';
 import type { BrokerContext, BrokerWarning } from '@robustmq/core';
+import { lruCache } from '@robustmq/core/internal';
 
 /** How long the node's status shows a name after its last use. */
 const SHOWN_MS = 3_600_000;
@@ -15,7 +15,7 @@ export class UnappliedLog {
   readonly #ctx: Context;
   readonly #limit: LogLimit;
   /** When each name was last used, oldest first. */
-  readonly #usedAt = new Map<string, number>();
+  readonly #usedAt = lruCache<string, number>(MAX_NAMES);
 
   constructor(ctx: Context) {
     this.#ctx = ctx;
@@ -30,7 +30,7 @@ export class UnappliedLog {
   ): void {
     for (const name of names.slice(0, MAX_NAMES)) {
       const unapplied = `${name.slice(0, MAX_NAME_LENGTH).replace(/[^\w.-]/g, '?')} of a${kind === 'exchange' ? 'n' : ''} ${kind}`;
-      lruSet(this.#usedAt, unapplied, this.#ctx.clock.monotonic(), MAX_NAMES);
+      this.#usedAt.set(unapplied, this.#ctx.clock.monotonic());
       const fields = this.#limit.admit(unapplied, target.vhost);
       if (fields === undefined) continue;
       const where = { vhost: target.vhost, target: target.name };

@@ -1,5 +1,5 @@
 import { type Clock, sleep } from '@robustmq/core';
-import { lruSet } from './lru-set.ts';
+import { lruCache } from '@robustmq/core/internal';
 
 /** Each failed login from an address is delayed by this much more than the previous one, up to `MAX_DELAY_MS`. */
 const DELAY_STEP_MS = 100;
@@ -11,7 +11,7 @@ const MAX_HOSTS = 10_000;
 export class FailedLogins {
   readonly #clock: Clock;
   /** Recent failures by client address, least recently failed first. */
-  readonly #byHost = new Map<string, { count: number; until: number }>();
+  readonly #byHost = lruCache<string, { count: number; until: number }>(MAX_HOSTS);
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -22,7 +22,7 @@ export class FailedLogins {
     const now = this.#clock.monotonic();
     const known = this.#byHost.get(host);
     const count = known !== undefined && known.until > now ? known.count + 1 : 1;
-    lruSet(this.#byHost, host, { count, until: now + FAILURE_TTL_MS }, MAX_HOSTS);
+    this.#byHost.set(host, { count, until: now + FAILURE_TTL_MS });
     return sleep({ clock: this.#clock }, Math.min(count * DELAY_STEP_MS, MAX_DELAY_MS));
   }
 }

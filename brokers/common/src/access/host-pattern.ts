@@ -1,7 +1,8 @@
 /** The `host` of an access rule: `*`, an IP address, or a network in CIDR notation. */
+
 import { BlockList, isIP } from 'node:net';
+import { lruCache } from '@robustmq/core/internal';
 import { canonicalHost } from './canonical-host.ts';
-import { lruSet } from './lru-set.ts';
 
 export type HostMatcher = (host: string | undefined) => boolean;
 
@@ -24,14 +25,14 @@ export function hostMatcher(pattern: string): HostMatcher {
   }
   const list = new BlockList();
   list.addSubnet(network.address, network.bits, network.family);
-  const cache = new Map<string, boolean>();
+  const cache = lruCache<string, boolean>(MAX_CACHED_HOSTS);
   return (host = '') => {
     const cached = cache.get(host);
     if (cached !== undefined) return cached;
     const address = canonicalHost(host.replace(/%.*/, ''));
     // a BlockList alone would find every IPv4 client in ::/0
     const matches = familyOf(address) === network.family && list.check(address, network.family);
-    lruSet(cache, host, matches, MAX_CACHED_HOSTS);
+    cache.set(host, matches);
     return matches;
   };
 }

@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto';
-import { lruSet } from './lru-set.ts';
+import { lruCache } from '@robustmq/core/internal';
 import { secretBytes } from './secrets.ts';
 
 const MAX_CACHED = 100_000;
@@ -11,7 +11,7 @@ const MAX_CACHED = 100_000;
 export class PasswordCache {
   readonly #secret = secretBytes(32);
   /** By user, oldest first. */
-  readonly #digests = new Map<string, string>();
+  readonly #digests = lruCache<string, string>(MAX_CACHED);
 
   /** `keys` is the user's current stored key, so a replaced password no longer matches. */
   has(user: string, password: Uint8Array | string, keys: Uint8Array): boolean {
@@ -19,7 +19,7 @@ export class PasswordCache {
   }
 
   add(user: string, password: Uint8Array | string, keys: Uint8Array): void {
-    lruSet(this.#digests, user, this.#digest(password, keys), MAX_CACHED);
+    this.#digests.set(user, this.#digest(password, keys));
   }
 
   #digest(password: Uint8Array | string, keys: Uint8Array): string {

@@ -1,5 +1,5 @@
 import type { Clock, Quota, QuotaMeter, QuotaUse } from '@robustmq/core';
-import { lruSet } from './lru-set.ts';
+import { lruCache } from '@robustmq/core/internal';
 
 /** Matches each user or client that has no quota of its own. */
 const WILDCARD = '*';
@@ -21,7 +21,7 @@ export class QuotaTracker {
   readonly #clock: Clock;
   #quotas: ReadonlyMap<string, Quota> = new Map();
   /** Token buckets by quota and client, oldest first. */
-  readonly #buckets = new Map<string, TokenBucket>();
+  readonly #buckets = lruCache<string, TokenBucket>(MAX_BUCKETS);
   #version = 0;
 
   constructor(clock: Clock) {
@@ -57,7 +57,7 @@ export class QuotaTracker {
     let bucket = this.#buckets.get(key);
     if (bucket === undefined) {
       bucket = new TokenBucket(quota, this.#clock.monotonic());
-      lruSet(this.#buckets, key, bucket, MAX_BUCKETS);
+      this.#buckets.set(key, bucket);
     }
     return bucket;
   }

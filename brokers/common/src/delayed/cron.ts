@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module';
 import { StorageError } from '@robustmq/core';
-import { lruSet } from '../access/lru-set.ts';
+import { lruCache } from '@robustmq/core/internal';
 import { type CronFields, DAY_MS, nextLocalTime } from './cron-calendar.ts';
 import { TimeZone } from './time-zone.ts';
 
@@ -20,7 +20,7 @@ const MAX_SEARCH_DAYS = 15_000;
 /** cron(8) treats a larger change as a clock correction, and does not run skipped jobs. */
 const MAX_SHIFT_MS = 3 * 3_600_000;
 
-const parsed = new Map<string, CronFields>();
+const parsed = lruCache<string, CronFields>(CACHED_EXPRESSIONS);
 let croner: Croner | undefined;
 
 /**
@@ -29,7 +29,7 @@ let croner: Croner | undefined;
  */
 export function cronTimes(cron: string, timeZone?: string): (afterMs: number) => number | undefined {
   const fields = parsed.get(cron) ?? parse(cron);
-  lruSet(parsed, cron, fields, CACHED_EXPRESSIONS);
+  parsed.set(cron, fields);
   const zone = timeZone === undefined ? undefined : TimeZone.named(timeZone);
   return (afterMs) => {
     const fromMs = (Math.floor(afterMs / 1000) + 1) * 1000;

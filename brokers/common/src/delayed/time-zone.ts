@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { lruSet } from '../access/lru-set.ts';
+import { lruCache } from '@robustmq/core/internal';
 
 /** A change of a zone's offset from UTC. All in ms. */
 export interface ClockChange {
@@ -13,7 +13,7 @@ const MAX_NAME_LENGTH = 64;
 /** Larger than the number of IANA time zone names. */
 const CACHED_ZONES = 1000;
 
-const zones = new Map<string, TimeZone>();
+const zones = lruCache<string, TimeZone>(CACHED_ZONES);
 
 export class TimeZone {
   readonly #format: Intl.DateTimeFormat;
@@ -32,7 +32,7 @@ export class TimeZone {
       if (name.length > MAX_NAME_LENGTH) throw new RangeError();
       const key = name.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
       const zone = zones.get(key) ?? new TimeZone(name);
-      lruSet(zones, key, zone, CACHED_ZONES);
+      zones.set(key, zone);
       return zone;
     } catch {
       throw new StorageError(

@@ -8,6 +8,7 @@
  * The last page is the root. It holds the first entry of each other page, their offsets, and a Bloom filter of the
  * hashes. Slots are reused, so a later run replaces the pages that a crash has left behind.
  */
+
 import { endianness } from 'node:os';
 import {
   type Clock,
@@ -19,6 +20,7 @@ import {
   type StorageAdapter,
 } from '@robustmq/core';
 import { NAME_INDEX_TOPIC } from '@robustmq/core/internal';
+import { LRUCache } from 'lru-cache';
 import { recordsAt } from '../log/records-at.ts';
 import { keyOf } from '../state/record-format.ts';
 import { shardOf } from '../topics/partitioner.ts';
@@ -54,17 +56,19 @@ export interface RunStoreOptions {
 /** Stores and searches runs. `source` is the key of the indexed shard. A result is `undefined` if a page is gone. */
 export class RunStore {
   readonly #options: RunStoreOptions;
-  /** In order of last use. */
-  readonly #cache = new Map<string, Float64Array>();
-  #bytes = 0;
+  readonly #cache: LRUCache<string, Float64Array>;
   #isOpen = false;
 
   constructor(options: RunStoreOptions) {
     this.#options = options;
+    this.#cache = new LRUCache({
+      maxSize: Math.ceil(options.cacheBytes),
+      sizeCalculation: (page) => page.byteLength + PAGE_OVERHEAD_BYTES,
+    });
   }
 
   get cachedBytes(): number {
-    return this.#bytes;
+    return this.#cache.calculatedSize;
   }
 
   async write(source: string, id: string, slot: number, entries: Float64Array, pace: Pace): Promise<StoredRun> {
@@ -127,7 +131,7 @@ export class RunStore {
   ): Promise<number> {
     const log = await this.#log(source);
     if (log === undefined) {
-      for (const [at, page] of pages.entries()) this.#keep(keyOf(id, first + at), page.slice());
+      for (const [at, page] of pages.entries()) this.#cache.set(keyOf(id, first + at), page.slice());
       return first;
     }
     const batches = pages.map(({ buffer, byteOffset, byteLength }, at) => {
@@ -147,7 +151,7 @@ export class RunStore {
     const key = keyOf(run.id, offset);
     let page = this.#cache.get(key);
     if (page === undefined) for await (const loaded of this.#load(source, run, [offset])) page = loaded;
-    if (page !== undefined) this.#keep(key, page);
+    if (page !== undefined) this.#cache.set(key, page);
     return page;
   }
 
@@ -166,17 +170,6 @@ export class RunStore {
         }
     } catch (error) {
       if (!isStorageError(error, 'OFFSET_BEYOND_END', 'CORRUPT')) throw error;
-    }
-  }
-
-  #keep(key: string, page: Float64Array): void {
-    if (!this.#cache.delete(key)) this.#bytes += page.byteLength + PAGE_OVERHEAD_BYTES;
-    this.#cache.set(key, page);
-    if (this.#bytes <= this.#options.cacheBytes) return;
-    for (const [oldest, { byteLength }] of this.#cache) {
-      this.#cache.delete(oldest);
-      this.#bytes -= byteLength + PAGE_OVERHEAD_BYTES;
-      if (this.#bytes <= this.#options.cacheBytes) return;
     }
   }
 

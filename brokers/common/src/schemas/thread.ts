@@ -1,6 +1,5 @@
 import { type Clock, type SchemaClient, StorageError } from '@robustmq/core';
-import { JobThread, type Task } from '@robustmq/core/internal';
-import { lruSet } from '../access/lru-set.ts';
+import { JobThread, lruCache, type Task } from '@robustmq/core/internal';
 import type { Source } from './format.ts';
 import type { ClientJob, Job, Recall, Results } from './jobs.ts';
 import { SCHEMA_LIMITS } from './schema.ts';
@@ -27,7 +26,7 @@ export class SchemaThread {
   readonly #clock: Clock;
   readonly #worker: JobThread<ClientJob, unknown>;
   readonly #slowWorker: JobThread<ClientJob, unknown>;
-  readonly #slowUntil = new Map<string, number>();
+  readonly #slowUntil = lruCache<string, number>(MAX_SLOW_CLIENTS);
   readonly #waitingByClient = new Map<string, number>();
   #waiting = 0;
 
@@ -36,7 +35,7 @@ export class SchemaThread {
     this.#clock = clock;
     const onSlow = ({ client }: ClientJob): void => {
       if (!this.#isSlow(client)) this.#worker.notify({ recall: client } satisfies Recall);
-      lruSet(this.#slowUntil, client, clock.monotonic() + SLOW_CLIENT_PENALTY_MS, MAX_SLOW_CLIENTS);
+      this.#slowUntil.set(client, clock.monotonic() + SLOW_CLIENT_PENALTY_MS);
     };
     const requeue = (tasks: SchemaTask[], failed: ClientJob): void => {
       for (const task of tasks) if (task.job.client !== failed.client) this.#dispatch(task);

@@ -7,9 +7,10 @@
 
 import { hash } from 'node:crypto';
 import { filteredName, RecordFilter } from '@robustmq/broker-common';
-import { lruSet, otherNodeIds, valueService } from '@robustmq/broker-common/internal';
+import { otherNodeIds, valueService } from '@robustmq/broker-common/internal';
 import type { Nodes, RobustError, StorageAdapter, Topic } from '@robustmq/core';
 import type { Service } from '@robustmq/core/internal';
+import { lruCache } from '@robustmq/core/internal';
 import { findOffsetsTopic } from '../offsets-topic/offsets-topic.ts';
 import { readUuid } from '../wire/uuid.ts';
 import { isView, type TopicView } from './topic-view.ts';
@@ -41,8 +42,8 @@ export class FilteredTopics {
   /** The node-to-node service that resolves UUIDs to filtered topic names. */
   readonly #service: Service<readonly string[], readonly string[]>;
   /** The filtered topics that this node knows, by UUID. */
-  readonly #known = new Map<string, CachedFilter>();
-  readonly #skipped = new Map<string, number>();
+  readonly #known = lruCache<string, CachedFilter>(MAX_CACHE_ENTRIES);
+  readonly #skipped = lruCache<string, number>(MAX_CACHE_ENTRIES);
   readonly #audiences = new WeakMap<object, number>();
   #audienceCount = 0;
   #unregisterService: (() => void) | undefined;
@@ -65,7 +66,7 @@ export class FilteredTopics {
     const uuid = uuidOf(id);
     const filter = this.#known.get(uuid)?.filter ?? RecordFilter.parse(filteredName(name)?.filter ?? '');
     if (!(filter instanceof RecordFilter)) return filter;
-    lruSet(this.#known, uuid, { name, filter }, MAX_CACHE_ENTRIES);
+    this.#known.set(uuid, { name, filter });
     return { ...source, id, name, source, filter, uuid };
   }
 
@@ -112,7 +113,7 @@ export class FilteredTopics {
 
   /** Remembers that nothing from `from` up to `to` matches, for a client that cannot be sent a marker. */
   pass(cacheKey: string, from: number, to: number): void {
-    lruSet(this.#skipped, `${from} ${cacheKey}`, to, MAX_CACHE_ENTRIES);
+    this.#skipped.set(`${from} ${cacheKey}`, to);
   }
 
   close(): void {

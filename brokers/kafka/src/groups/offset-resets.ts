@@ -1,4 +1,4 @@
-import { lruSet } from '@robustmq/broker-common/internal';
+import { type LRUCache, lruCache } from '@robustmq/core/internal';
 import type { Position } from './records.ts';
 
 const PROGRESS_INTERVAL_MS = 60_000;
@@ -10,16 +10,16 @@ const MAX_PARTITIONS = 4096;
  */
 export class OffsetResets {
   #group: string | undefined;
-  #last: Map<string, { readonly offset: number; readonly at: number }> | undefined;
+  #last: LRUCache<string, { readonly offset: number; readonly at: number }> | undefined;
 
   among<P extends Position & { readonly offset: number }>(group: string, committed: readonly P[], now: number): P[] {
-    if (this.#last === undefined || group !== this.#group) this.#last = new Map();
+    if (this.#last === undefined || group !== this.#group) this.#last = lruCache(MAX_PARTITIONS);
     this.#group = group;
     const last = this.#last;
     return committed.filter(({ topicId, partition, offset }) => {
       const key = `${topicId} ${partition}`;
       const before = last.get(key);
-      lruSet(last, key, { offset, at: now }, MAX_PARTITIONS);
+      last.set(key, { offset, at: now });
       return before === undefined || offset < before.offset || now - before.at > PROGRESS_INTERVAL_MS;
     });
   }

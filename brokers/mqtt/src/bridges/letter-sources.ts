@@ -1,6 +1,7 @@
 import { recordsAt } from '@robustmq/broker-common';
-import { lruSet, retryUntil } from '@robustmq/broker-common/internal';
+import { retryUntil } from '@robustmq/broker-common/internal';
 import { type Clock, isStorageError, type Shard, type StoredRecord } from '@robustmq/core';
+import { lruCache } from '@robustmq/core/internal';
 
 /** `toDeadLetter` makes this header from the history's `source`. */
 const SOURCE_HEADER = 'robust.dead.source';
@@ -15,7 +16,7 @@ const READ_TIMEOUT_MS = 2000;
  */
 export class LetterSources {
   readonly #clock: Clock;
-  readonly #ids = new Map<string, true>();
+  readonly #ids = lruCache<string, true>(2 * MAX_LETTERS);
   #loading: Promise<void> | undefined;
   /** How far the topic has been read. */
   #read = { topicId: '', end: 0 };
@@ -32,7 +33,7 @@ export class LetterSources {
   }
 
   add(ids: readonly string[]): void {
-    for (const id of ids) lruSet(this.#ids, id, true, 2 * MAX_LETTERS);
+    for (const id of ids) this.#ids.set(id, true);
   }
 
   /** Call it after any failure. An append that has failed may still have been stored. */

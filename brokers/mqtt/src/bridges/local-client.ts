@@ -1,8 +1,7 @@
 import { Duplex } from 'node:stream';
 import { ANONYMOUS, type ClientLog, type Message, type TopicMapping } from '@robustmq/broker-common';
-import { lruSet } from '@robustmq/broker-common/internal';
 import { type Clock, isStorageError, type Principal, type RobustError, type Shard } from '@robustmq/core';
-import { Condition, isShardLimitError } from '@robustmq/core/internal';
+import { Condition, isShardLimitError, lruCache } from '@robustmq/core/internal';
 import { encodePacket, type Outgoing } from '../codec/packet/packet.ts';
 import { REASON } from '../codec/reason-codes.ts';
 import { Connection, type ConnectionServices } from '../connection.ts';
@@ -24,6 +23,8 @@ import { limitedToMqtt, type Reach } from './mqtt-only.ts';
 import { MAX_MQTT_PACKET_BYTES } from './remote-link.ts';
 import { MAX_WINDOW } from './settings.ts';
 import type { Filters } from './topic-rules.ts';
+
+const MAX_REFUSED_NAMES = 10_000;
 
 /** The reason code with which the local session answers a message that may be stored later. */
 export const TRY_AGAIN: number = REASON.quotaExceeded;
@@ -87,7 +88,7 @@ export class LocalClient extends Connection {
   /** The incoming messages that are being stored, by token. Token 0 has the latest of QoS 0. */
   readonly #storing = new Map<number, Message>();
   /** By name: when an error began that concerns only some names. */
-  readonly #refusedSince = new Map<string, number>();
+  readonly #refusedSince = lruCache<string, number>(MAX_REFUSED_NAMES);
   #refusedAt = 0;
   /** While retained messages are resent: the names that have had a newer one in either direction. */
   #changed: Set<string> | undefined;
@@ -343,7 +344,7 @@ export class LocalClient extends Connection {
     const now = this.#clock.monotonic();
     if (now - this.#refusedAt > 5 * NAME_TIMEOUT_MS) this.#refusedSince.clear();
     const [since = now] = this.#refusedSince.values();
-    lruSet(this.#refusedSince, topic, since);
+    this.#refusedSince.set(topic, since);
     this.#refusedAt = now;
     return now - since >= NAME_TIMEOUT_MS;
   }

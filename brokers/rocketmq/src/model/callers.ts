@@ -6,7 +6,7 @@
 
 import { createHash } from 'node:crypto';
 import { Access, type Peer } from '@robustmq/broker-common';
-import { AccessStore, identify, loginFrom, lruSet, SecretKeys } from '@robustmq/broker-common/internal';
+import { AccessStore, identify, loginFrom, SecretKeys } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
   type Login,
@@ -16,7 +16,7 @@ import {
   type Resource,
   sleep,
 } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+import { lruCache, wouldAllow } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
 import type { RocketSettings } from '../settings.ts';
 import { checkGroup, groupOfRetryTopic, topicNameOf, toTopicName } from './names.ts';
@@ -40,7 +40,9 @@ const MAX_THROTTLE_MS = 2000;
 
 export class Callers {
   readonly #ctx: BrokerContext;
-  readonly #logins = new Map<string, { readonly until: number; readonly caller: Promise<Caller | undefined> }>();
+  readonly #logins = lruCache<string, { readonly until: number; readonly caller: Promise<Caller | undefined> }>(
+    MAX_CACHED_LOGINS,
+  );
   readonly #meters = new WeakMap<Caller, QuotaMeter>();
   readonly #secretKeys: SecretKeys | undefined;
 
@@ -62,7 +64,7 @@ export class Callers {
       const named = isSigned === undefined ? passwordIn(accessKey, securityToken) : { user: accessKey };
       const caller = this.#identify({ ...loginOf(peer, clientId), ...named }, isSigned);
       known = { until: clock.monotonic() + LOGIN_CACHE_MS, caller };
-      lruSet(this.#logins, key, known, MAX_CACHED_LOGINS);
+      this.#logins.set(key, known);
     }
     let caller: Caller | undefined;
     try {

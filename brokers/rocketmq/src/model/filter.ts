@@ -1,5 +1,5 @@
-import { lruSet } from '@robustmq/broker-common/internal';
 import type { StoredRecord } from '@robustmq/core';
+import { lruCache } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
 import type { Filter } from './port.ts';
 import { decodeHeaders, TAG } from './record.ts';
@@ -12,7 +12,7 @@ const MAX_CACHED_FILTERS = 256;
 export type Matches = (record: Pick<StoredRecord, 'headers'>) => boolean;
 
 export class Filters {
-  readonly #parsed = new Map<string, Matches>();
+  readonly #parsed = lruCache<string, Matches>(MAX_CACHED_FILTERS);
 
   /** Returns undefined if every message matches. @throws FILTER_INVALID */
   of(filter: Filter | undefined): Matches | undefined {
@@ -23,7 +23,7 @@ export class Filters {
       throw new RocketError('FILTER_INVALID', `the filter has more than ${MAX_EXPRESSION_LENGTH} characters`);
     const key = filter.type + expression;
     const matches = this.#parsed.get(key) ?? (filter.type === 'tag' ? byTags(expression) : bySql(expression));
-    lruSet(this.#parsed, key, matches, MAX_CACHED_FILTERS);
+    this.#parsed.set(key, matches);
     return matches;
   }
 }

@@ -1,5 +1,5 @@
-import { lruSet } from '@robustmq/broker-common/internal';
 import { type Clock, Pace, type Shard, type StoredRecord } from '@robustmq/core';
+import { lruCache } from '@robustmq/core/internal';
 import type { GroupPositions } from './group-positions.ts';
 import type { Caller } from './port.ts';
 
@@ -17,7 +17,7 @@ export class HiddenRetries {
   readonly #positions: GroupPositions;
   readonly #retry: Retry;
   /** A repeated pull must not make another copy. */
-  readonly #passed = new Map<string, Promise<void>>();
+  readonly #passed = lruCache<string, Promise<void>>(MAX_REMEMBERED);
 
   constructor(clock: Clock, positions: GroupPositions, retry: Retry) {
     this.#clock = clock;
@@ -31,7 +31,7 @@ export class HiddenRetries {
     const passOne = async (record: StoredRecord): Promise<void> => {
       const key = `${shard.topic.id}/${shard.index}/${record.offset}`;
       const passed = this.#passed.get(key) ?? this.#retry(caller, group, shard, record);
-      lruSet(this.#passed, key, passed, MAX_REMEMBERED);
+      this.#passed.set(key, passed);
       await passed.catch((error: unknown) => {
         this.#passed.delete(key);
         throw error;

@@ -1,6 +1,7 @@
 /** Counts the messages that RocketMQ clients send and get, for `mqadmin`. Each node keeps its own counts in memory. */
-import { lruSet } from '@robustmq/broker-common/internal';
+
 import type { Clock } from '@robustmq/core';
+import { lruCache } from '@robustmq/core/internal';
 import type { Callers } from './callers.ts';
 import type { NodeService, OtherNodes } from './other-nodes.ts';
 import type { Caller, TrafficCount } from './port.ts';
@@ -12,7 +13,7 @@ const MAX_SERIES = 5000;
 export class Traffic {
   readonly #clock: Clock;
   readonly #callers: Callers;
-  readonly #series = new Map<string, readonly SlidingCount[]>();
+  readonly #series = lruCache<string, readonly SlidingCount[]>(MAX_SERIES);
   readonly #service: NodeService<{ readonly key: string }, readonly number[]>;
 
   constructor(clock: Clock, callers: Callers, others: OtherNodes) {
@@ -40,7 +41,7 @@ export class Traffic {
 
   #addTo(key: string, count: number, now: number): void {
     const series = this.#series.get(key) ?? PERIODS_MS.map((ms) => new SlidingCount(ms / BUCKETS_PER_PERIOD));
-    for (const period of series) if (period.add(count, now)) lruSet(this.#series, key, series, MAX_SERIES);
+    for (const period of series) if (period.add(count, now)) this.#series.set(key, series);
   }
 
   /** A node that does not answer is left out. */

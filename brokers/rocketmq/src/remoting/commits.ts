@@ -1,5 +1,5 @@
-import { lruSet } from '@robustmq/broker-common/internal';
 import type { Clock } from '@robustmq/core';
+import { lruCache } from '@robustmq/core/internal';
 import type { Caller, Model, Queue } from '../model/port.ts';
 
 /**
@@ -22,7 +22,7 @@ interface LastCommit {
 export class Commits {
   readonly #model: Model;
   readonly #clock: Clock;
-  readonly #last = new Map<string, LastCommit>();
+  readonly #last = lruCache<string, LastCommit>(MAX_QUEUES);
   readonly #pending = new Set<Promise<void>>();
 
   constructor(model: Model, clock: Clock) {
@@ -38,7 +38,7 @@ export class Commits {
     const forget = (): void => void this.#pending.delete(done);
     const done: Promise<void> = stored.then(forget, forget);
     this.#pending.add(done);
-    lruSet(this.#last, key, { offset, at: this.#clock.monotonic(), done }, MAX_QUEUES);
+    this.#last.set(key, { offset, at: this.#clock.monotonic(), done });
     return stored;
   }
 

@@ -1,4 +1,4 @@
-import { lruSet } from '@robustmq/broker-common/internal';
+import { lruCache } from '@robustmq/core/internal';
 import type { Caller, Filter, Member, Membership, Queue, StoredMessage } from '../model/port.ts';
 import type { ClientConnection } from './client-connection.ts';
 import { ignoreRefusals, malformed, RemotingRefusal, Request, Status } from './codes.ts';
@@ -67,7 +67,7 @@ export class Registrations {
   readonly #consumers = new Map<string, Consumer>();
   readonly #producers = new Set<string>();
   /** The queues that the client has locked, each with its group. */
-  readonly #locks = new Map<string, string>();
+  readonly #locks = lruCache<string, string>(MAX_LOCKS);
   #checkRegistration: { readonly caller: Caller; readonly end: () => void } | undefined;
 
   constructor(client: ClientConnection) {
@@ -96,7 +96,7 @@ export class Registrations {
   setLocked(group: string, queues: readonly Queue[], isLocked: boolean): void {
     for (const { topic, queue } of queues) {
       const key = `${queue} ${topic} ${group}`;
-      if (isLocked) lruSet(this.#locks, key, group, MAX_LOCKS);
+      if (isLocked) this.#locks.set(key, group);
       else this.#locks.delete(key);
     }
   }

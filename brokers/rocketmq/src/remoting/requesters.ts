@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { ANONYMOUS } from '@robustmq/broker-common';
-import { lruSet } from '@robustmq/broker-common/internal';
+import { type LRUCache, lruCache } from '@robustmq/core/internal';
 import type { Caller, OutgoingMessage } from '../model/port.ts';
 import { Request } from './codes.ts';
 import type { Fields } from './frame.ts';
@@ -29,7 +29,7 @@ interface Requester {
   readonly client: RegisteredClient;
   readonly clientId: string;
   /** By correlation id. */
-  readonly open: Map<string, { readonly caller: Caller; readonly topic: string; readonly sequence: number }>;
+  readonly open: LRUCache<string, { readonly caller: Caller; readonly topic: string; readonly sequence: number }>;
 }
 
 /** A request and its reply carry the same two properties. */
@@ -63,11 +63,11 @@ export class Requesters {
     let requester = this.#byClient.get(client);
     if (requester?.clientId !== clientId) {
       this.delete(client);
-      requester = { client, clientId, open: new Map() };
+      requester = { client, clientId, open: lruCache(MAX_OPEN_REQUESTS) };
       this.#byClient.set(client, requester);
       this.#byId.set(clientId, (this.#byId.get(clientId) ?? new Set<Requester>()).add(requester));
     }
-    lruSet(requester.open, correlationId, { caller, topic, sequence: this.#sequence++ }, MAX_OPEN_REQUESTS);
+    requester.open.set(correlationId, { caller, topic, sequence: this.#sequence++ });
     return true;
   }
 

@@ -1,6 +1,7 @@
 import { crc32c } from '@node-rs/crc32';
 import { StorageError } from '@robustmq/core';
 import { unpooledCopy } from '@robustmq/core/internal';
+import { LRUCache } from 'lru-cache';
 import { isSharedObject } from '../keys.ts';
 import { isAppended } from '../read/appended.ts';
 import type { FetchOptions, PieceCache } from '../read/piece-cache.ts';
@@ -27,31 +28,24 @@ type Store = Pick<RetryingStore, 'getRange' | 'getTail'>;
 export class IndexCache {
   readonly #store: Store;
   readonly #pieces: PieceCache;
-  readonly #limit: number;
-  /** Ordered from least to most recently used. */
-  readonly #images = new Map<string, LoadedImage>();
+  readonly #images: LRUCache<string, LoadedImage>;
   readonly #loading = new Map<string, Promise<LoadedImage>>();
-  #bytes = 0;
 
   constructor(store: Store, pieces: PieceCache, options: { readonly limitBytes: number }) {
     this.#store = store;
     this.#pieces = pieces;
-    this.#limit = options.limitBytes;
+    this.#images = new LRUCache({ maxSize: options.limitBytes, sizeCalculation: ({ bytes }) => bytes });
   }
 
   get bytes(): number {
-    return this.#bytes;
+    return this.#images.calculatedSize;
   }
 
   /** @throws CORRUPT, FORMAT_TOO_NEW, and the store's errors */
   async load(place: Placement, options: FetchOptions): Promise<LoadedImage> {
     const name = cacheKeyOf(place);
     const cached = this.#images.get(name);
-    if (cached !== undefined) {
-      this.#images.delete(name);
-      this.#images.set(name, cached);
-      return cached;
-    }
+    if (cached !== undefined) return cached;
     const before = this.#loading.get(name);
     if (before !== undefined) return await before;
     // other callers may share this load, so the first caller's signal must not abort it
@@ -62,17 +56,13 @@ export class IndexCache {
     });
     this.#loading.set(name, loading);
     const image = await loading;
-    if (this.#loading.get(name) === undefined && !this.#images.has(name)) this.#insert(name, image);
+    if (this.#loading.get(name) === undefined && !this.#images.has(name)) this.#images.set(name, image);
     return image;
   }
 
   /** Evicts all images of an object. */
   drop(key: string): void {
-    for (const [name, image] of this.#images) {
-      if (!name.startsWith(`${key}\n`)) continue;
-      this.#images.delete(name);
-      this.#bytes -= image.bytes;
-    }
+    for (const name of [...this.#images.keys()]) if (name.startsWith(`${key}\n`)) this.#images.delete(name);
   }
 
   /** Reads a part of an image that is outside its blocks. */
@@ -118,16 +108,6 @@ export class IndexCache {
     if (size !== objectBytes || tail.length !== wanted)
       throw corruptImageError(place, `the object has ${size} bytes, but ${objectBytes} were stored`);
     return tail;
-  }
-
-  #insert(name: string, image: LoadedImage): void {
-    this.#images.set(name, image);
-    this.#bytes += image.bytes;
-    for (const [oldest, { bytes }] of this.#images) {
-      if (this.#bytes <= this.#limit) break;
-      this.#images.delete(oldest);
-      this.#bytes -= bytes;
-    }
   }
 }
 

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { unescape as decode } from 'node:querystring';
 import type { ExternalAuthenticator } from '@robustmq/broker-common';
-import { lruSet } from '@robustmq/broker-common/internal';
 import { type Clock, type Logger, type Login, type Principal, ROLES, RobustError, type Role } from '@robustmq/core';
 import type { HookValues } from '@robustmq/core/config';
+import { lruCache } from '@robustmq/core/internal';
 import type { Problem } from '../../node/readiness.ts';
 import type { AdminBypass } from './admin-bypass.ts';
 import { whyFailed } from './why-failed.ts';
@@ -30,7 +30,7 @@ export class HttpHook implements ExternalAuthenticator {
   readonly #settings: HookValues;
   readonly #dependencies: HookDependencies;
   /** Cached results, oldest first. */
-  readonly #cache = new Map<string, { readonly answer: AuthResult; readonly until: number }>();
+  readonly #cache = lruCache<string, { readonly answer: AuthResult; readonly until: number }>(MAX_CACHED);
   /** Set if the last request failed. */
   #failure: { readonly why: string; readonly at: number } | undefined;
   #probe: Promise<unknown> | undefined;
@@ -71,7 +71,7 @@ export class HttpHook implements ExternalAuthenticator {
           retryable: true,
         });
       await this.#dependencies.bypass?.().noteAnswer(login, answer === 'refused');
-      lruSet(this.#cache, key, { answer, until: now + this.#settings.cacheMs }, MAX_CACHED);
+      this.#cache.set(key, { answer, until: now + this.#settings.cacheMs });
       return answer;
     };
     if (!mayBypass || this.#failure === undefined || now - this.#failure.at >= BYPASS_MS) return callAndCache();

@@ -1,4 +1,4 @@
-import { lruSet } from '../lru-set.ts';
+import { lruCache } from '@robustmq/core/internal';
 import { compileNamePattern, escapePattern, type NamePattern } from '../name-pattern.ts';
 import type { AmqpTarget } from './resource.ts';
 
@@ -29,7 +29,7 @@ const MAX_COMPILED_PATTERNS = 1000;
 export class UserPermissions {
   readonly row: PermissionsRow;
   readonly #byHost: ReadonlyMap<string, HostPermission>;
-  readonly #compiled = new Map<string, NamePattern['test']>();
+  readonly #compiled = lruCache<string, NamePattern['test']>(MAX_COMPILED_PATTERNS);
 
   constructor(row: PermissionsRow) {
     this.row = row;
@@ -71,7 +71,7 @@ export class UserPermissions {
     let test = this.#compiled.get(pattern);
     if (test === undefined) {
       test = matcherOf(pattern);
-      lruSet(this.#compiled, pattern, test, MAX_COMPILED_PATTERNS);
+      this.#compiled.set(pattern, test);
     }
     return test(name);
   }

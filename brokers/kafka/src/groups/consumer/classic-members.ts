@@ -2,7 +2,7 @@
  * Serves members of the classic protocol in a group that uses the consumer protocol. Their generation is their member
  * epoch. None of them is the leader: JoinGroup reconciles the member at once, and SyncGroup returns the result.
  */
-import { lruSet } from '@robustmq/broker-common/internal';
+import { lruCache } from '@robustmq/core/internal';
 import type { ErrorName } from '../../error-codes.ts';
 import type { HeartbeatCommand, JoinCommand, LeaveCommand, SyncCommand } from '../commands.ts';
 import { CONSUMER, ownedPartitions, rackOf, subscribedTopics } from '../consumer-protocol.ts';
@@ -24,7 +24,10 @@ export function classicJoin(change: GroupChange, command: JoinCommand): JoinAnsw
   const id = command.memberId === '' ? command.freshId : command.memberId;
   const before = instanceId === null ? group.members.get(id) : group.staticMember(instanceId);
   const refusal = joinRefusal(change, before, command);
-  if (refusal === 'MEMBER_ID_REQUIRED') lruSet(group.pendingIds, id, true, step.settings.groupMaxMembers);
+  if (refusal === 'MEMBER_ID_REQUIRED') {
+    group.pendingIds ??= lruCache(step.settings.groupMaxMembers);
+    group.pendingIds.set(id, true);
+  }
   if (refusal !== undefined) return joinError(refusal, refusal === 'MEMBER_ID_REQUIRED' ? id : command.memberId);
   const metadata = command.protocols[0]?.metadata ?? EMPTY_BYTES;
   const names = subscribedTopics(metadata);
@@ -33,7 +36,7 @@ export function classicJoin(change: GroupChange, command: JoinCommand): JoinAnsw
   if (subscriptionProblem(topicNames) !== undefined) return joinError('INVALID_REQUEST', command.memberId);
   const topics = admittedTopics(group, { before, requested: { topicNames, regex: '' }, lookup }, step);
   if ('error' in topics) return joinError(topics.error, command.memberId);
-  group.pendingIds.delete(id);
+  group.pendingIds?.delete(id);
   const protocols = command.protocols.map(({ name }) => name);
   const requested: ConsumerMember = {
     ...(before ?? newMember(id, instanceId)),
@@ -70,7 +73,7 @@ function joinRefusal(
   if (memberId === '') return instanceId === null && requiresKnownMemberId ? 'MEMBER_ID_REQUIRED' : undefined;
   // a member that was removed must learn that it has lost its partitions, or it would commit their old offsets
   if (instanceId === null && before === undefined)
-    return group.pendingIds.has(memberId) && areValidIds(memberId) ? undefined : 'UNKNOWN_MEMBER_ID';
+    return group.pendingIds?.has(memberId) && areValidIds(memberId) ? undefined : 'UNKNOWN_MEMBER_ID';
   const member = classicMember(group, { memberId, instanceId });
   return typeof member === 'string' ? member : undefined;
 }

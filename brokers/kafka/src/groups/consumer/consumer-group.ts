@@ -5,6 +5,7 @@
  *     assignment epoch  the group epoch for which the members' targets were computed (target.ts)
  *     member epoch      the assignment epoch that a member has reached (reconcile.ts)
  */
+import type { LRUCache } from '@robustmq/core/internal';
 import type { Assignor } from './assignors.ts';
 import { areEqual, NO_PARTITIONS, type Partitions } from './partitions.ts';
 import { Subscriptions } from './subscriptions.ts';
@@ -78,7 +79,7 @@ export class ConsumerGroup {
   heldUntil = 0;
   nextWarningAt = 0;
   /** The ids given out with MEMBER_ID_REQUIRED and not used yet, oldest first. */
-  readonly pendingIds: Map<string, true> = new Map();
+  pendingIds: LRUCache<string, true> | undefined;
   readonly subscriptions: Subscriptions = new Subscriptions();
   readonly zones: ZoneWatch = new ZoneWatch();
   readonly #members = new Map<string, ConsumerMember>();

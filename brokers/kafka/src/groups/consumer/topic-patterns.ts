@@ -1,7 +1,6 @@
 /** Matches regular-expression subscriptions against topic names, on a thread that starts with the first of them. */
-import { lruSet } from '@robustmq/broker-common/internal';
 import { type Clock, type Logger, RobustError, type StorageAdapter } from '@robustmq/core';
-import { JobThread, threadError } from '@robustmq/core/internal';
+import { JobThread, lruCache, threadError } from '@robustmq/core/internal';
 import { listedTopics, OFFSETS_TOPIC } from '../../offsets-topic/offsets-topic.ts';
 import type { Job, JobResult } from './pattern-worker.ts';
 
@@ -36,7 +35,7 @@ export class TopicPatterns {
   readonly #storage: StorageAdapter;
   readonly #clock: Clock;
   readonly #thread: JobThread<Job, JobResult>;
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = lruCache<string, Entry>(MAX_CACHED_PATTERNS);
   /** The user of each scan in progress. */
   readonly #scanUsers: string[] = [];
 
@@ -71,7 +70,7 @@ export class TopicPatterns {
       throw new RobustError('COORDINATOR_LOADING', 'too many regular expressions are being matched: try again', {
         retryable: true,
       });
-    lruSet(this.#entries, pattern, entry, MAX_CACHED_PATTERNS);
+    this.#entries.set(pattern, entry);
     return matches;
   }
 

@@ -1,7 +1,7 @@
 import { type Message, recordsAt } from '@robustmq/broker-common';
-import { appendWhenReady, lruSet } from '@robustmq/broker-common/internal';
+import { appendWhenReady } from '@robustmq/broker-common/internal';
 import { type BrokerContext, encodeBatch, type InternalTopic, type RecordToWrite, type Shard } from '@robustmq/core';
-import { heldTopicOf, Readers, Semaphore, servicesOf, splitBySize } from '@robustmq/core/internal';
+import { heldTopicOf, lruCache, Readers, Semaphore, servicesOf, splitBySize } from '@robustmq/core/internal';
 import type { ShardOffset } from '../../fanout/shared-group.ts';
 import type { MqttServices } from '../../services.ts';
 import type { StoredShardOffset } from '../../session/records.ts';
@@ -11,6 +11,7 @@ import { MAX_WINDOW } from '../settings.ts';
 import { HeldQueues, type Settlement, SHARED_KEY } from './queues.ts';
 import { checksumOf, type HeldMessage, heldRecord, readRecord, settlementRecord } from './records.ts';
 
+const MAX_SOURCES = 10_000;
 const BATCH_BYTES = 65_536;
 
 /**
@@ -29,7 +30,7 @@ export class HeldLog {
   readonly #deadLetters: BridgeDeadLetters;
   readonly #lock = new Semaphore(1);
   /** Checksums of the latest QoS 2 messages, by source. The session offers one again if it ended during the append. */
-  readonly #sources = new Map<string, number>();
+  readonly #sources = lruCache<string, number>(MAX_SOURCES);
   #start = 0;
 
   constructor(ctx: Pick<BrokerContext, 'storage' | 'clock'>, bridge: string, deadLetters: BridgeDeadLetters) {
@@ -158,7 +159,7 @@ export class HeldLog {
 
   #index({ key, offset, message, source }: HeldMessage): void {
     this.queues.add(key, offset, message.retain ? checksumOf(message) : undefined, source);
-    if (message.qos === 2 && source !== undefined) lruSet(this.#sources, `${source}`, checksumOf(message));
+    if (message.qos === 2 && source !== undefined) this.#sources.set(`${source}`, checksumOf(message));
   }
 
   async #read(from: number, to: number): Promise<{ records: ReturnType<typeof readRecord>[]; next: number }> {

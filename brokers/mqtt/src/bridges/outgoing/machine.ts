@@ -2,7 +2,7 @@
  * The outgoing side of a bridge, as a state machine with one {@link OutgoingMessage} for each packet id. It has no
  * socket, timer or storage, and outlives connections. Events come in as calls, and effects leave through the port.
  */
-import { lruSet } from '@robustmq/broker-common/internal';
+import { lruCache } from '@robustmq/core/internal';
 import type { Puback } from '../../codec/packet/puback.ts';
 import type { Publish } from '../../codec/packet/publish.ts';
 import type { Pubrec } from '../../codec/packet/pubrec.ts';
@@ -65,7 +65,7 @@ export class Outgoing {
   readonly #inFlight = new Set<OutgoingMessage>();
   #port: OutgoingPort | undefined;
   /** By name: until when it counts as permitted. */
-  readonly #permits = new Map<string, number>();
+  readonly #permits = lruCache<string, number>(MAX_WINDOW);
   #positions = 0;
   /** After a connection was lost with messages in flight, the window grows from 1. */
   #slowWindow = Infinity;
@@ -177,7 +177,7 @@ export class Outgoing {
     // EMQX and mochi-mqtt answer so when they get a message again that they have delivered
     const isAccepted = reason < FAILURE || (isInUse && message.isInDoubt);
     const isPermitted = isAccepted && this.#port?.behindHeld(message) === undefined;
-    lruSet(this.#permits, message.packet.topic, isPermitted ? now + PERMIT_MS : 0, MAX_WINDOW);
+    this.#permits.set(message.packet.topic, isPermitted ? now + PERMIT_MS : 0);
     message.isIdTaken ||= isInUse;
     message.closings = 0;
     this.#inFlight.delete(message);
