@@ -1,7 +1,7 @@
 /** A stored message keeps its MQTT name when the mappings change. */
 import { encodeBatch } from '@robustmq/core';
 import { NO_MQTT_NAME } from '@robustmq/core/internal';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { Cluster } from './cluster.ts';
 import { Peer } from './peer.ts';
 
@@ -357,6 +357,29 @@ test('a removed mapping leaves its topic an MQTT name only if the topic had it b
   expect((await (await Peer.connect(node.port, 'device', SESSION)).atLeast(2)).sort()).toEqual(['after', 'before']);
   await publish(node, 'orders', ['still named']);
   expect((await shardOf(node, 'orders').offsets()).committed).toBe(1);
+});
+
+test('a removed mapping lasts until its topic has lost the MQTT name', TIMEOUT, async () => {
+  const cluster = newCluster();
+  let node = await cluster.start(1, { settings: mapped('sensors') });
+  await node.storage.createTopic('sensors');
+  const alter = vi.spyOn(Object.getPrototypeOf(node.storage), 'alterTopic').mockRejectedValue(new Error('refused'));
+  onTestFinished(() => alter.mockRestore());
+  node = await restart(cluster, node, {});
+  expect(alter).toHaveBeenCalled();
+  alter.mockRestore();
+  node = await restart(cluster, node, {});
+  expect(node.storage.topic('sensors').annotations).toMatchObject(NO_MQTT_NAME);
+});
+
+test('a topic that is newer than its mapping loses the name also after other changes', TIMEOUT, async () => {
+  const cluster = newCluster();
+  const [sensors, alarms] = ['sensors', 'alarms'].map((topic) => ({ match: `${topic}/#`, topic }));
+  let node = await cluster.start(1, { settings: { mappings: [sensors] } });
+  await node.storage.createTopic('sensors');
+  node = await restart(cluster, node, { mappings: [sensors, alarms] });
+  node = await restart(cluster, node, { mappings: [alarms] });
+  expect(node.storage.topic('sensors').annotations).toMatchObject(NO_MQTT_NAME);
 });
 
 test('a mapping is forgotten once its records are gone', TIMEOUT, async () => {

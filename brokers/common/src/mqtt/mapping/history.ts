@@ -1,33 +1,43 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type BrokerContext, FollowedRows, isStorageError, type Meta } from '@robustmq/core';
-import { Loop, type Service, settlesWithin } from '@robustmq/core/internal';
+import { type BrokerContext, FollowedRows, isStorageError, type Meta, StorageError } from '@robustmq/core';
+import { Loop, pagesOf, type Service, settlesWithin } from '@robustmq/core/internal';
 import { otherNodeIds } from '../../net/reachable-nodes.ts';
 import { valueService } from '../../state/values.ts';
 import type { TopicMapping } from './mapping.ts';
 import { endsOf, isEmptyBelow, startsOf } from './period-offsets.ts';
 import { isSame, PERIOD_CODEC, PERIOD_PREFIX, type PeriodRow, type Rules, rulesOf } from './period-rows.ts';
+import { nextStep, type Outcome, type PeriodStep, type StoredPeriod } from './period-steps.ts';
 import { RuleSet } from './rule-set.ts';
 import { leaveUnnamed } from './unmapped-topics.ts';
 
 const INTERVAL_MS = 30_000;
 /** How long each step of a start waits for the other nodes, or for shards. */
 const START_TIMEOUT_MS = 5000;
+/** In one round. Nodes that start together all write one row, and one of them succeeds each time. */
+const MAX_CONFLICTS = 100;
+/** A failure is logged as a warning once it has lasted for a minute, and then every hour. */
+const QUIET_ROUNDS = 2;
+const ROUNDS_PER_WARNING = 120;
 
 /** A row that the caller has just written, so that the other nodes need not wait for their watch. */
 interface Request {
   readonly written?: readonly [key: string, row: PeriodRow, revision: number];
 }
 
+interface Failure {
+  readonly err: unknown;
+  readonly step?: PeriodStep['type'];
+  readonly period?: number;
+}
+
 type Context = Pick<BrokerContext, 'storage' | 'clock' | 'random' | 'logger' | 'nodes' | 'node' | 'instance'>;
 
-/**
- * Stores the periods of a mapping in Meta. A period begins when a node starts with its rules, ends once every node has
- * started without them, and is deleted when its records are gone.
- */
+/** Follows the periods of a mapping in Meta, and performs the steps that period-steps.ts decides on. */
 export class MappingHistory {
   /** Called when the periods have changed. Resolves when this node's subscribers read by them. */
   onChange: () => Promise<void> = () => Promise.resolve();
   readonly #ctx: Context;
+  readonly #meta: Meta;
   readonly #mapping: TopicMapping;
   readonly #own: Rules;
   readonly #service: Service<Request, Rules>;
@@ -35,19 +45,20 @@ export class MappingHistory {
   readonly #rows: FollowedRows<PeriodRow>;
   readonly #stopServing: () => void;
   #applied: { readonly rows: unknown; readonly done: Promise<void> } = { rows: [], done: Promise.resolve() };
+  #failedRounds = 0;
+  #isClosed = false;
 
   /** Call this before a message is stored or read. @throws META_UNAVAILABLE */
   static async open(ctx: Context, meta: Meta, mapping: TopicMapping): Promise<MappingHistory> {
     let history: MappingHistory | undefined;
     const changed = (): void => void (history === undefined || history.#apply());
     const rows = await FollowedRows.open({ ...ctx, meta, prefix: PERIOD_PREFIX, codec: PERIOD_CODEC, changed });
-    history = new MappingHistory(ctx, mapping, rows);
+    history = new MappingHistory(ctx, meta, mapping, rows);
     try {
-      if (rows.size === 0) await history.#storeFirst();
-      await history.#join(history.#own);
-      await history
-        .#leaveUnnamed()
-        .catch((err: unknown) => ctx.logger.warn({ err }, "cannot remove the MQTT name of a removed mapping's topic"));
+      // a period that began since the rows were listed may have been announced before this node was listening
+      await (ctx.nodes === undefined ? history.#apply() : history.#reload());
+      // the steps that may fail here are tried again by the next round
+      await history.#round(true);
     } catch (error) {
       await history.close();
       throw error;
@@ -57,9 +68,10 @@ export class MappingHistory {
     return history;
   }
 
-  private constructor(ctx: Context, mapping: TopicMapping, rows: FollowedRows<PeriodRow>) {
+  private constructor(ctx: Context, meta: Meta, mapping: TopicMapping, rows: FollowedRows<PeriodRow>) {
     const { clock, logger } = ctx;
     this.#ctx = ctx;
+    this.#meta = meta;
     this.#mapping = mapping;
     this.#rows = rows;
     this.#own = rulesOf(mapping);
@@ -74,111 +86,82 @@ export class MappingHistory {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     this.#stopServing();
     void this.#loop.stop();
     await this.#rows.close();
   }
 
-  #all(): [key: string, row: PeriodRow][] {
-    return [...this.#rows.entries()].sort(([a], [b]) => Number(a) - Number(b));
-  }
-
-  /** After a change was taken back, the rules get a new period, since their messages follow those of the ended one. */
-  #ownKey(): string | undefined {
-    const all = this.#all();
-    const open = all.slice(all.findLastIndex(([, { ends }]) => ends !== undefined) + 1);
-    return open.find(([, row]) => isSame(row, this.#own))?.[0];
-  }
-
-  #apply(): Promise<void> {
-    const [mapping, rows] = [this.#mapping, this.#all()];
-    // each start of a node writes its row again, and there may be a million subscriptions
-    if (isDeepStrictEqual(rows, this.#applied.rows)) return this.#applied.done;
-    mapping.setPeriods(
-      rows.map(([, row]) => ({
-        rules: isSame(row, this.#own) ? mapping.current : new RuleSet(row.rules, row.catchAll),
-        starts: row.starts,
-        ends: row.ends,
-      })),
-    );
-    this.#applied = { rows, done: this.onChange() };
-    return this.#applied.done;
-  }
-
-  /** Messages can be older than the first row. A rule whose topic does not exist has stored none of them. */
-  async #storeFirst(): Promise<void> {
-    const { storage } = this.#ctx;
-    const { catchAll, rules } = this.#own;
-    const hasMessages = storage.topic(catchAll) !== undefined;
-    const used = hasMessages ? rules.filter(({ topic }) => storage.topic(topic) !== undefined) : rules;
-    await this.#rows.change('1', (row) => row ?? { catchAll, rules: used, starts: null });
-  }
-
-  /** In a cluster, always writes the row, so that a node that is about to end the period has to ask again. */
-  async #join(own: PeriodRow): Promise<void> {
-    await this.#apply();
-    let key = this.#ctx.nodes === undefined ? this.#ownKey() : undefined;
-    // another node may take the number, or end the period
-    while (key === undefined || key !== this.#ownKey()) {
-      key = this.#ownKey() ?? String(Number(this.#all().at(-1)?.[0] ?? 0) + 1);
-      await this.#rows.change(key, (row) => row ?? own);
-    }
-    // from now on the other nodes store each message's name with it, so the new rules cannot misread one
-    await this.#announce(key);
-    if (this.#rows.get(key)?.starts !== undefined) return;
-    const starts = await startsOf(this.#ctx, this.#mapping.current, START_TIMEOUT_MS);
-    await this.#rows.change(key, (row) => row && { starts, ...row });
-    await this.#announce(key);
-  }
-
-  async #leaveUnnamed(): Promise<void> {
-    for (const [key, { rules, catchAll, starts, ends }] of this.#all()) {
-      // no topic is known to be older than the first period
-      const older = key === '1' ? {} : starts;
-      if (older && ends === undefined)
-        await leaveUnnamed(this.#ctx.storage, new RuleSet(rules, catchAll), older, this.#mapping.current);
-    }
-  }
-
-  async #announce(key: string): Promise<void> {
-    const { storage, node } = this.#ctx;
-    const row = this.#rows.get(key);
-    if (row === undefined || !this.#mapping.hasChanged) return;
-    const written = [key, row, this.#rows.revisionOf(key)] as const;
-    await this.#service.callAll(otherNodeIds(storage, node.id), { written }, { timeoutMs: START_TIMEOUT_MS });
-  }
-
   /** Never rejects. Until a period has ended, its rules apply to more records than they need to. */
   async #maintain(): Promise<void> {
-    try {
-      await this.#rejoin();
-      for (const [key, row] of this.#all()) if (!isSame(row, this.#own)) await this.#endIfUnused(key, row);
-      await this.#rejoin();
-      for (const [key, row] of this.#all()) if (isSame(row, this.#own)) await this.#endIfUnused(key, row);
-      for (const [key, { ends }] of this.#all())
-        if (ends !== undefined && (await isEmptyBelow(this.#ctx, ends))) await this.#rows.change(key, () => undefined);
-    } catch (err) {
-      this.#ctx.logger.debug({ err }, 'cannot update the periods of earlier MQTT mappings; retrying');
+    const failures = await this.#round(false).catch((err: unknown): Failure[] => [{ err }]);
+    if (this.#isClosed) return;
+    const level = this.#failedRounds % ROUNDS_PER_WARNING === QUIET_ROUNDS ? 'warn' : 'debug';
+    this.#failedRounds = failures.length > 0 ? this.#failedRounds + 1 : 0;
+    for (const failure of failures)
+      this.#ctx.logger[level](failure, 'cannot update the periods of earlier MQTT mappings; retrying');
+  }
+
+  /**
+   * Performs steps until none is left. A failure in one period does not hold up the others.
+   * @throws if this node's own period cannot be stored
+   */
+  async #round(isStarting: boolean): Promise<Failure[]> {
+    const outcomes = new Map<string, Outcome>();
+    const node = { rules: this.#own, isStarting, isInCluster: this.#ctx.nodes !== undefined, outcomes };
+    const failures: Failure[] = [];
+    for (let conflicts = 0; conflicts < MAX_CONFLICTS;) {
+      const step = nextStep(this.#periods(), { ...node, topicIds: this.#topicIds() });
+      if (step === undefined || this.#isClosed) return failures;
+      const outcome = await this.#perform(step).catch((err: unknown) => {
+        if (step.type === 'write' || step.type === 'start') throw err;
+        failures.push({ err, step: step.type, period: step.period.number });
+        return 'failed' as const;
+      });
+      if (outcome === 'conflict') {
+        conflicts++;
+        await this.#reload();
+      } else outcomes.set(step.id, outcome);
+    }
+    throw new StorageError('META_UNAVAILABLE', 'other nodes keep changing the periods of the MQTT mappings');
+  }
+
+  async #perform({ type, period }: PeriodStep): Promise<Outcome | 'conflict'> {
+    const [ctx, { row }, { current }] = [this.#ctx, period, this.#mapping];
+    switch (type) {
+      case 'write':
+        return await this.#commit(period, row);
+      case 'start':
+        return await this.#commit(period, { ...row, starts: await startsOf(ctx, current, START_TIMEOUT_MS) });
+      case 'ask':
+        return (await this.#isUsed(row)) ? 'refused' : 'done';
+      case 'unname':
+        await leaveUnnamed(ctx.storage, new RuleSet(row.rules, row.catchAll), row.olderTopics, current);
+        return 'done';
+      case 'end':
+        return await this.#commit(period, {
+          ...row,
+          ends: await endsOf(ctx, new RuleSet(row.rules, row.catchAll), current),
+        });
+      case 'delete':
+        return (await isEmptyBelow(ctx, row.ends ?? {})) ? await this.#commit(period, undefined) : 'refused';
     }
   }
 
-  async #rejoin(): Promise<void> {
-    if (this.#rows.get(this.#ownKey() ?? '')?.starts !== undefined) return;
-    const isCovered = this.#all().some(([, row]) => row.ends === undefined && isSame(row, this.#own));
-    // otherwise this node has stored messages since its period ended, so the new one must not start after them
-    await this.#join(isCovered ? this.#own : { ...this.#own, starts: null });
-  }
-
-  async #endIfUnused(key: string, row: PeriodRow): Promise<void> {
-    const revision = this.#rows.revisionOf(key);
-    if (row.ends !== undefined || this.#rows.get(key) !== row) return;
-    const ownKey = this.#ownKey();
-    const isReplaced =
-      ownKey !== undefined && Number(ownKey) > Number(key) && this.#rows.get(ownKey)?.starts !== undefined;
-    if (isSame(row, this.#own) ? !isReplaced : await this.#isUsed(row)) return;
-    const ends = await endsOf(this.#ctx, new RuleSet(row.rules, row.catchAll), this.#mapping.current);
-    await this.#rows.putMany(new Map([[key, { row: { ...row, ends }, revision }]]));
-    await this.#announce(key);
+  /** Writes or deletes the row unless it has changed, and tells the other nodes of a written one. */
+  async #commit({ number, revision }: StoredPeriod, row: PeriodRow | undefined): Promise<'done' | 'conflict'> {
+    const { storage, node, random } = this.#ctx;
+    const key = PERIOD_PREFIX + number;
+    const change = row === undefined ? { deletes: [key] } : { puts: [{ key, value: PERIOD_CODEC.encode(row) }] };
+    const result = await this.#meta.commit({ id: random.uuid(), guards: [{ key, revision }], ...change });
+    if (!result.ok) return 'conflict';
+    this.#rows.take(String(number), row, result.revision);
+    void this.#apply();
+    if (row !== undefined && this.#mapping.hasChanged) {
+      const written = [String(number), row, result.revision] as const;
+      await this.#service.callAll(otherNodeIds(storage, node.id), { written }, { timeoutMs: START_TIMEOUT_MS });
+    }
+    return 'done';
   }
 
   /** @throws if a node is down or its broker does not answer, since it may have these rules */
@@ -194,5 +177,43 @@ export class MappingHistory {
         if (hasBroker || !isStorageError(error, 'NOT_SUPPORTED')) throw error;
       }
     return false;
+  }
+
+  /** Reads the rows without waiting for the watch. */
+  async #reload(): Promise<void> {
+    const pages = await Array.fromAsync(pagesOf(this.#meta, { prefix: PERIOD_PREFIX }));
+    const missing = new Set(this.#periods().map(({ number }) => String(number)));
+    for (const { key, value, revision } of pages.flatMap(({ entries }) => entries)) {
+      missing.delete(key.slice(PERIOD_PREFIX.length));
+      this.#rows.take(key.slice(PERIOD_PREFIX.length), PERIOD_CODEC.decode(value, key), revision);
+    }
+    for (const key of missing) this.#rows.take(key, undefined, pages[0]?.revision ?? 0);
+    void this.#apply();
+  }
+
+  #apply(): Promise<void> {
+    const [mapping, rows] = [this.#mapping, this.#periods().map(({ row }) => row)];
+    // each start of a node writes its row again, and there may be a million subscriptions
+    if (isDeepStrictEqual(rows, this.#applied.rows)) return this.#applied.done;
+    mapping.setPeriods(
+      rows.map((row) => ({
+        rules: isSame(row, this.#own) ? mapping.current : new RuleSet(row.rules, row.catchAll),
+        starts: row.starts,
+        ends: row.ends,
+      })),
+    );
+    this.#applied = { rows, done: this.onChange() };
+    return this.#applied.done;
+  }
+
+  #periods(): StoredPeriod[] {
+    return [...this.#rows.entries()]
+      .map(([key, row]) => ({ number: Number(key), row, revision: this.#rows.revisionOf(key) }))
+      .sort((a, b) => a.number - b.number);
+  }
+
+  #topicIds(): Map<string, string> {
+    const topics = [...this.#mapping.current.topics].flatMap((name) => this.#ctx.storage.topic(name) ?? []);
+    return new Map(topics.map(({ name, id }) => [name, id]));
   }
 }

@@ -12,10 +12,14 @@ export interface Rules {
   readonly rules: readonly Omit<MappingRule, 'shards'>[];
 }
 
-export type PeriodRow = Rules & Omit<Period, 'rules'>;
+export interface PeriodRow extends Rules, Omit<Period, 'rules'> {
+  /** The ids of the rules' topics that existed before a mapping had them. They get their MQTT names back afterwards. */
+  readonly olderTopics: readonly string[];
+}
 
 export const PERIOD_CODEC: RowCodec<PeriodRow> = rowCodec('M', 1, (json) => {
-  if (typeof json.catchAll !== 'string' || !Array.isArray(json.rules)) throw new Error('a field is missing');
+  if (typeof json.catchAll !== 'string' || !Array.isArray(json.rules) || !Array.isArray(json.olderTopics))
+    throw new Error('a field is missing');
   return json as unknown as PeriodRow; // checked above
 });
 
@@ -24,6 +28,10 @@ export function rulesOf({ catchAll, rules }: Rules): Rules {
     catchAll,
     rules: rules.map(({ match, topic, template }) => ({ match, topic, ...(template && { template }) })),
   };
+}
+
+export function topicsOf({ catchAll, rules }: Rules): Set<string> {
+  return new Set([catchAll, ...rules.map(({ topic }) => topic)]);
 }
 
 export function isSame(a: Rules, b: Rules): boolean {
