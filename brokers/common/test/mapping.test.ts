@@ -82,6 +82,23 @@ describe('the mapping of MQTT names', () => {
     await fc.assert(property, { numRuns: cases(1000) });
   });
 
+  test('names each range of a shard by its period, in any order and after the periods or the topic change', () => {
+    const withPrefix = (level) =>
+      new TopicMapping([{ match: `${level}/+`, topic: 't', template: `${level}/{key}` }], 'mqtt');
+    const [a, b, c] = ['a', 'b', 'c'].map(withPrefix);
+    const shard = { topic: { id: 'id', name: 't', internal: false }, index: 0 };
+    const namesAt = (...offsets) => offsets.map((offset) => c.at(shard, offset).nameOf(shard.topic, 'k'));
+    const first = { rules: a.current, starts: {}, ends: { id: [9] } };
+    const second = { rules: b.current, starts: { id: [9] } };
+    c.setPeriods([first, { ...second, ends: { id: [20] } }, { rules: c.current, starts: { id: [20] } }]);
+    expect(namesAt(20, 0, 19, 9, 8, 21)).toEqual(['c/k', 'a/k', 'b/k', 'b/k', 'a/k', 'c/k']);
+    const unmapped = { rules: new TopicMapping([], 'mqtt').current, starts: {}, ends: { id: [20] } };
+    c.setPeriods([unmapped, { rules: c.current, starts: { id: [20] } }]);
+    expect(namesAt(19, 20)).toEqual(['t', 'c/k']);
+    shard.topic = { ...shard.topic, annotations: NO_MQTT_NAME };
+    expect(namesAt(19, 20)).toEqual(['c/k', 'c/k']);
+  });
+
   test('never gives names to internal topics', () => {
     expect(mapping.nameOf({ name: '__offsets', internal: true }, 'x')).toBeUndefined();
     expect(mapping.mayHold({ name: '__offsets', internal: true }, '#')).toBe(false);

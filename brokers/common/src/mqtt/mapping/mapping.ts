@@ -1,12 +1,5 @@
-import {
-  includesTopic,
-  isAfterStart,
-  isBeforeEnd,
-  isBeforeStart,
-  offsetIn,
-  type Period,
-  type Place,
-} from './period.ts';
+import { type NamedRange, newestRange } from './named-ranges.ts';
+import { includesTopic, isBeforeEnd, offsetIn, type Period, type Place } from './period.ts';
 import { type Destination, type MappingRule, type NamedTopic, type Naming, RuleSet } from './rule-set.ts';
 
 /**
@@ -19,6 +12,8 @@ export class TopicMapping implements Naming {
   #topics: ReadonlySet<string>;
   /** Another node may still store messages by other rules. */
   #isMixed = false;
+  /** By shard. They depend on the topic's annotations, so they are valid for one version of the topic. */
+  #ranges = new WeakMap<Place, { readonly topic: NamedTopic; readonly newest: NamedRange }>();
 
   /** @throws MAPPING_INVALID */
   constructor(rules: readonly MappingRule[], catchAll: string) {
@@ -51,6 +46,7 @@ export class TopicMapping implements Naming {
     this.#periods = hasCurrent ? periods : [...periods, { rules: this.current }];
     this.#topics = new Set(this.#periods.flatMap(({ rules }) => [...rules.topics]));
     this.#isMixed = this.#periods.filter(({ ends }) => ends === undefined).length > 1;
+    this.#ranges = new WeakMap();
   }
 
   /** `exists` says whether a topic has this MQTT name. */
@@ -88,8 +84,7 @@ export class TopicMapping implements Naming {
 
   /** Names the record at this offset. */
   at(shard: Place, offset: number): Naming {
-    if (!this.hasChanged) return this.current;
-    return firstOf(this.#periodsAt(shard, offset).map(({ rules }) => rules));
+    return this.hasChanged ? this.#rangeAt(shard, offset).naming : this.current;
   }
 
   /** Where subscriptions without a position in the shard start: where a mapping first made it one of theirs. */
@@ -103,7 +98,7 @@ export class TopicMapping implements Naming {
 
   /** The number of periods before that in which the message at this offset was stored. */
   periodOf(shard: Place, offset: number, name: string): number {
-    const period = this.#periodsAt(shard, offset).find(({ rules }) => rules.isTopicOf(name, shard.topic));
+    const period = this.#rangeAt(shard, offset).periods.find(({ rules }) => rules.isTopicOf(name, shard.topic));
     return period === undefined ? 0 : this.#periods.indexOf(period);
   }
 
@@ -114,25 +109,14 @@ export class TopicMapping implements Naming {
     );
   }
 
-  /**
-   * The periods that may name a record: those that are known to have begun, newest first, then the others. Only the
-   * first period that reads a topic also names the records from before it.
-   */
-  #periodsAt(shard: Place, offset: number): Period[] {
-    const first = this.#periods.find((period) => includesTopic(period, shard.topic) && period.rules.reads(shard.topic));
-    const all = this.#periods.filter(
-      (period) => isBeforeEnd(period, shard, offset) && (period === first || !isBeforeStart(period, shard, offset)),
-    );
-    const begun = all.filter((period) => isAfterStart(period, shard, offset)).reverse();
-    return [...begun, ...all.filter((period) => !begun.includes(period))];
+  #rangeAt(shard: Place, offset: number): NamedRange {
+    let known = this.#ranges.get(shard);
+    if (known?.topic !== shard.topic) {
+      known = { topic: shard.topic, newest: newestRange(this.#periods, shard) };
+      this.#ranges.set(shard, known);
+    }
+    let range = known.newest;
+    while (offset < range.from && range.previous !== undefined) range = range.previous;
+    return range;
   }
-}
-
-function firstOf(namings: readonly Naming[]): Naming {
-  return {
-    nameOf: (topic, key) =>
-      namings.reduce<string | undefined>((name, each) => name ?? each.nameOf(topic, key), undefined),
-    stores: (topic, key, name) => namings.some((each) => each.stores(topic, key, name)),
-    reads: (topic) => namings.some((each) => each.reads(topic)),
-  };
 }
