@@ -269,6 +269,7 @@ export class Bridges {
     bridge.running ??= new RunningBridge({
       ...bridge,
       ctx: this.#ctx,
+      mapping: this.#startedServices.feed.mapping,
       marks: this.#marks,
       rows,
       localClientId: bridgeSessionId(this.#ctx.instance, bridge.settings.name),
@@ -282,8 +283,13 @@ export class Bridges {
   }
 
   #newLocalClient(logger: Logger, settings: Reach = { topics: [] }): LocalClient {
+    const log = new ClientLog(new LogLimit(this.#ctx.clock), logger, 'bridge');
+    return new LocalClient(this.#startedServices, log, settings);
+  }
+
+  get #startedServices(): ConnectionServices {
     if (this.#services === undefined) throw new Error('the bridges have not been started');
-    return new LocalClient(this.#services, new ClientLog(new LogLimit(this.#ctx.clock), logger, 'bridge'), settings);
+    return this.#services;
   }
 }
 

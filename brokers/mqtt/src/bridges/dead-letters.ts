@@ -1,5 +1,12 @@
 import { hash } from 'node:crypto';
-import { type Message, recordsAt, TopicMapping, TopicRouter, toDeadLetter, toRecord } from '@robustmq/broker-common';
+import {
+  type Message,
+  recordsAt,
+  type TopicMapping,
+  TopicRouter,
+  toDeadLetter,
+  toRecord,
+} from '@robustmq/broker-common';
 import { appendWhenReady, BRIDGE_DEAD_LETTER_PREFIX, lruSet, validateRecord } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
@@ -50,6 +57,7 @@ export interface Refused {
 
 export interface DeadLetterOptions {
   readonly ctx: BrokerContext<MqttSettings>;
+  readonly mapping: TopicMapping;
   readonly name: string;
   readonly counters: BridgeCounters;
   report(problem: string): void;
@@ -69,10 +77,9 @@ export class BridgeDeadLetters {
   readonly #written = new Condition();
 
   constructor(options: DeadLetterOptions) {
-    const { config, storage } = options.ctx;
     this.#options = options;
     this.#sources = new LetterSources(options.ctx.clock);
-    this.#router = new TopicRouter(storage, new TopicMapping(config.mappings, config.catchAll));
+    this.#router = new TopicRouter(options.ctx.storage, options.mapping);
   }
 
   /** Whether this retained message was given up because it ends the connection. */

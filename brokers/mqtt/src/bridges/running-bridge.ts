@@ -1,4 +1,4 @@
-import { LogLimit, type Message } from '@robustmq/broker-common';
+import { LogLimit, type Message, type TopicMapping } from '@robustmq/broker-common';
 import { dial } from '@robustmq/broker-common/internal';
 import { type BrokerContext, type Logger, type Shard, sleep } from '@robustmq/core';
 import { Backoff, errorMessage, settlesWithin } from '@robustmq/core/internal';
@@ -31,6 +31,7 @@ const MEASURE_MS_PER_SHARD = 10;
 
 export interface RunningBridgeOptions {
   readonly ctx: BrokerContext<MqttSettings>;
+  readonly mapping: TopicMapping;
   readonly settings: BridgeSettings;
   readonly logger: Logger;
   readonly counters: BridgeCounters;
@@ -71,14 +72,14 @@ export class RunningBridge {
   #grantedExpiry: number | undefined;
 
   constructor(options: RunningBridgeOptions) {
-    const { ctx, settings, counters } = options;
+    const { ctx, mapping, settings, counters } = options;
     this.#options = options;
     this.#rules = { in: new TopicRules(settings.topics, 'in'), out: new TopicRules(settings.topics, 'out') };
     this.#backlog = new Backlog(ctx.storage);
     this.#hold = new BridgeHold(ctx, settings);
     const report = (problem: string): void => this.#reportAboutMessage(problem);
     const { name } = settings;
-    this.#deadLetters = new BridgeDeadLetters({ ctx, name, counters, report });
+    this.#deadLetters = new BridgeDeadLetters({ ctx, mapping, name, counters, report });
     this.#held = new HeldLog(ctx, name, this.#deadLetters);
     this.#logLimit = new LogLimit(ctx.clock);
     this.since = ctx.clock.wall();

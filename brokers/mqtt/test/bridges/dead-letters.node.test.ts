@@ -1,5 +1,6 @@
 /** A new `BridgeDeadLetters` on the same storage stands for the bridge after a crash or a failover. */
-import { recordsAt } from '@robustmq/broker-common';
+import { recordsAt, TopicMapping } from '@robustmq/broker-common';
+import { fromRecord } from '@robustmq/broker-common/internal';
 import { StorageError, systemClock } from '@robustmq/core';
 import { afterEach, expect, test, vi } from 'vitest';
 import { historyOf } from '../../../common/src/queue/dead-letter.ts';
@@ -13,12 +14,20 @@ async function open(mappings = []) {
   const { storage } = (await new World().host()).node;
   const source = storage.shard(await storage.createTopic('up'), 0);
   const clock = { ...systemClock, timer: (_ms, run) => systemClock.timer(1, run) };
-  const ctx = { storage, clock, instance: 'mqtt', config: { mappings, catchAll: 'mqtt' } };
+  const ctx = { storage, clock, instance: 'mqtt' };
+  const mapping = new TopicMapping(mappings, 'mqtt');
   const letters = () => storage.shard(storage.topic('.bridge-dead.hub'), 0);
   return {
     letters,
+    mapping,
     start() {
-      const bridge = new BridgeDeadLetters({ ctx, name: 'hub', counters: { deadLetters: { value: 0 } }, report() {} });
+      const bridge = new BridgeDeadLetters({
+        ctx,
+        mapping,
+        name: 'hub',
+        counters: { deadLetters: { value: 0 } },
+        report() {},
+      });
       return (text, { offset, retain = false, direction = 'out' }) => {
         const message = toMessage({ topic: 'up', payload: Buffer.from(text), qos: 1, retain, properties: {} }, 'up', 1);
         const place = offset === undefined ? undefined : { shard: source, offset };
@@ -55,6 +64,17 @@ test('an outgoing letter names the topic that has its message, also after a mapp
   await start()('first', { offset: 0 });
   const [[letter]] = await Array.fromAsync(recordsAt(letters(), [0], { clock: systemClock, gone() {} }));
   expect(historyOf(letter)).toMatchObject({ topic: 'up', name: 'up' });
+});
+
+test('an incoming letter keeps its name while another node has another template for its topic', async () => {
+  const { start, letters, mapping } = await open([{ match: '#', topic: 'all' }]);
+  const next = new TopicMapping([{ match: 'site/#', topic: 'all', template: 'site/{key}' }], 'mqtt');
+  mapping.setPeriods([mapping, next].map(({ current }) => ({ rules: current, starts: {} })));
+  await start()('first', { direction: 'in' });
+  const [[letter]] = await Array.fromAsync(recordsAt(letters(), [0], { clock: systemClock, gone() {} }));
+  // as when it is retried
+  const topic = { id: 'id', name: 'all', internal: false };
+  expect(fromRecord(topic, letter, mapping.at({ topic, index: 0 }, 0)).message.topic).toBe('up');
 });
 
 test('an append that failed after it was stored is not repeated', async () => {
