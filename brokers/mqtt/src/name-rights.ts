@@ -36,11 +36,9 @@ export class NameRights {
    */
   allowsIn(principal: Principal, operation: Operation, name: string, topic: Topic, filters?: Filters): boolean {
     if (!this.#hasLeft(name, topic)) return true;
-    const inTopic = { topics: () => [topic.name], isMqttOnly: () => !this.wasNameOf(name, topic) };
-    return wouldAllow(this.#authorizer, principal, operation, {
-      ...this.resourceOf(principal, name, filters),
-      ...inTopic,
-    });
+    const resource = this.resourceOf(principal, name, filters);
+    const isMqttOnly = (): boolean => !this.wasNameOf(name, topic);
+    return wouldAllow(this.#authorizer, principal, operation, inTopic(resource, topic.name, isMqttOnly));
   }
 
   /** Whether a name or filter reaches the topic only by the topic's own MQTT name, which a mapping has since taken. */
@@ -52,8 +50,8 @@ export class NameRights {
   /** For a refused publish: whether the user could publish to the name if no topic had it. */
   isLostToTopic(principal: Principal, name: string): boolean {
     if (this.isMqttOnly(name)) return false;
-    const inCatchAll = { topics: () => [this.#mapping.catchAll], isMqttOnly: () => true };
-    return wouldAllow(this.#authorizer, principal, 'write', { ...this.resourceOf(principal, name), ...inCatchAll });
+    const inCatchAll = inTopic(this.resourceOf(principal, name), this.#mapping.catchAll, () => true);
+    return wouldAllow(this.#authorizer, principal, 'write', inCatchAll);
   }
 
   /** Whether a name or filter reaches topics only through mappings and the catch-all, and none by the topic's name. */
@@ -81,4 +79,9 @@ export class NameRights {
     const existing = [...this.#storage.topics()].filter((topic) => mapping.mayHold(topic, name));
     return [...new Set([...mapping.configured(name), ...existing.map((topic) => topic.name)])];
   }
+}
+
+/** The same name, as if this topic stored its messages. */
+function inTopic(resource: MqttResource, topic: string, isMqttOnly: () => boolean): MqttResource {
+  return { ...resource, topics: () => [topic], isMqttOnly };
 }
