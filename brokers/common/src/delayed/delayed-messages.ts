@@ -23,7 +23,15 @@ import { shardOf } from '../topics/partitioner.ts';
 import type { DelayedHost } from './delayed-host.ts';
 import type { DelayedMessagesOptions } from './delayed-options.ts';
 import { encodeMessage, MESSAGE_KEY_PREFIX } from './delayed-records.ts';
-import { findMessage, idOf, type ListQuery, listMessages, type WaitingMessage, type WaitingPage } from './listing.ts';
+import {
+  countMessages,
+  findMessage,
+  idOf,
+  type ListQuery,
+  listMessages,
+  type WaitingMessage,
+  type WaitingPage,
+} from './listing.ts';
 import { firstDue } from './when.ts';
 
 const TOPIC = '__later';
@@ -117,6 +125,11 @@ export class DelayedMessages implements DelayedDelivery {
    */
   async list(query: ListQuery): Promise<WaitingPage> {
     return this.#isUsed ? listMessages(await this.#host.get(), query, this.#options) : { messages: [] };
+  }
+
+  /** Counts the messages that wait for a topic. It reads all waiting messages. @throws as {@link list} */
+  async countFor(topic: Topic, signal: AbortSignal): Promise<number> {
+    return this.#isUsed ? countMessages(await this.#host.get(), topic, this.#options, signal) : 0;
   }
 
   /**

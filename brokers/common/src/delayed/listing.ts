@@ -1,5 +1,13 @@
 /** Lists waiting messages for operators. The shards' owners supply the offsets, and any node reads the messages. */
-import { type Clock, isStorageError, type RecordToWrite, type StorageAdapter, StorageError } from '@robustmq/core';
+import {
+  type Clock,
+  isStorageError,
+  type RecordToWrite,
+  type Shard,
+  type StorageAdapter,
+  StorageError,
+  type Topic,
+} from '@robustmq/core';
 import type { DelayedHost } from './delayed-host.ts';
 import type { PageQuery } from './delayed-machine.ts';
 import type { Address } from './delayed-records.ts';
@@ -8,6 +16,7 @@ import { messagesAt, type ReadMessage } from './read-messages.ts';
 /** Records larger than this are listed without their contents. */
 const MAX_LISTED_RECORD_BYTES = 16 * 1024;
 const READ_TIMEOUT_MS = 10_000;
+const COUNTED_PER_PAGE = 1000;
 
 export interface ListQuery {
   readonly limit: number;
@@ -79,6 +88,33 @@ export async function listMessages(
   });
   const last = all.length > limit ? first.at(-1) : undefined;
   return { messages, ...(last && { next: delayedCursorOf({ dueAt: last.dueAt, id: idOf(last.shard, last.offset) }) }) };
+}
+
+/** Only a message's record says where it goes, so this reads every waiting message. */
+export async function countMessages(
+  host: DelayedHost,
+  topic: Topic,
+  { storage, clock }: ListingDeps,
+  signal: AbortSignal,
+): Promise<number> {
+  const isForTopic = ({ topic: name, topicId }: Address): boolean =>
+    topicId === undefined ? name === topic.name : topicId === topic.id;
+  const countIn = async (shard: Shard): Promise<number> => {
+    // a message that is postponed meanwhile is listed again
+    const found = new Set<number>();
+    for (let after: PageQuery['after']; ;) {
+      signal.throwIfAborted();
+      const page = await host.list(shard.index, { limit: COUNTED_PER_PAGE, onlyRepeating: false, after });
+      const offsets = page.map(({ offset }) => offset);
+      for await (const { offset, address } of messagesAt(shard, offsets, { clock, signal, timeoutMs: READ_TIMEOUT_MS }))
+        if (isForTopic(address)) found.add(offset);
+      const last = page[COUNTED_PER_PAGE - 1];
+      if (last === undefined) return found.size;
+      after = { dueAt: last.dueAt, shard: shard.index, offset: last.offset };
+    }
+  };
+  const counts = await Promise.all(storage.shards(host.topic).map(countIn));
+  return counts.reduce((sum, count) => sum + count, 0);
 }
 
 /** The message with this id in the log, whether or not it is still waiting. */

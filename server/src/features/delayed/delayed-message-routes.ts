@@ -10,6 +10,7 @@ import { LATER, TOPICS } from '../../admin/paths.ts';
 import { parseLimit } from '../../admin/query.ts';
 import { fromJson, RECORD_FIELDS, type RecordJson, toJson } from '../records/record-json.ts';
 import { topicToWrite } from '../records/topic-to-write.ts';
+import { delayedLoss } from './deletion.ts';
 
 export interface ScheduleJson {
   readonly delay?: string | number;
@@ -59,6 +60,7 @@ const STEP_MESSAGES = 200;
 /** Delayed messages from any protocol. Permissions are checked on the target topic. */
 export function delayedMessageRoutes(app: FastifyInstance, context: AdminContext): void {
   const later = (): DelayedMessages => context.services.get(DelayedMessages);
+  context.topicExtensions.push({ deletionLoss: (topic) => delayedLoss(context, topic) });
 
   app.post<{ Params: { name: string } } & { Body: ScheduleJson }>(
     `${TOPICS}/:name/later`,

@@ -287,3 +287,23 @@ test("a user's scheduled messages are held while the user lacks permission, even
     expect((await since()).flatMap(({ headers }) => headers ?? [])).toEqual([]);
     await expect.poll(held, POLL_OPTIONS).toEqual([]);
   }));
+
+test('topic delete counts the delayed messages that go with the topic', () =>
+  withNode({ sets: ['access.anonymous=admin'] }, async (node) => {
+    const schedule = async (topic, count, when = { delay: '1h' }) => {
+      const records = Array.from({ length: count }, (_, at) => ({ key: `${at % 2}`, value: 'v' }));
+      return (await http(node, 'POST', `topics/${topic}/later`, { ...when, records })).scheduled;
+    };
+    const effects = () => http(node, 'POST', 'topics/orders/effects', {});
+    for (const topic of ['orders', 'other']) await command(['topic', 'create', topic], { node });
+    await schedule('other', 3);
+    const [cancelled] = await schedule('orders', 2500);
+    await schedule('orders', 1, { cron: '0 0 1 1 *' });
+    await http(node, 'DELETE', `topics/orders/later/${cancelled.id}`);
+    expect(await effects()).toMatchObject({ records: 2500, backup: 'no' });
+    const { out } = await command(['topic', 'delete', 'orders'], { node });
+    expect(out).toContain('This deletes 2500 delayed messages.');
+    expect(out).not.toContain('No stored record');
+    await command(['topic', 'create', 'orders'], { node });
+    expect(await effects()).toMatchObject({ records: 0, lines: ['No stored record goes now.'] });
+  }));
