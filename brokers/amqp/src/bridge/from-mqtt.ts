@@ -13,6 +13,7 @@ import { errorMessage } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import { MAX_HEADERS } from '../limits.ts';
 import { type Message, NO_FIELDS } from '../model/message.ts';
+import type { PublishSink } from '../model/port.ts';
 import type { AmqpSettings } from '../settings.ts';
 import type { KnownExchange, KnownQueue } from '../topology/catalog.ts';
 import { ClientContext } from '../topology/client-context.ts';
@@ -30,6 +31,12 @@ import { isFinal } from './will-copies.ts';
 /** Bytes reserved in a content header frame for all properties except the headers. */
 const PROPERTY_BYTES = 1024;
 
+interface Accepted {
+  readonly queues: readonly KnownQueue[];
+  /** Why other queues do not take the message. */
+  readonly rejection?: StorageError | undefined;
+}
+
 /**
  * Routes the messages of one MQTT publisher through `amq.topic`, with that publisher's permissions. Queues that the
  * publisher may not write to are skipped. The message itself is still stored: MQTT 3 acknowledges and drops a refused
@@ -40,7 +47,7 @@ export class FromMqtt implements AmqpSender {
   readonly #bridge: Bridge;
   readonly #client: ClientContext;
   readonly #budget: TimeBudget;
-  #publishing: Publishing | undefined;
+  #lazyPublishing: Publishing | undefined;
 
   constructor(ctx: BrokerContext<AmqpSettings>, topology: Topology, bridge: Bridge, principal: Principal) {
     this.#settings = ctx.config;
@@ -75,27 +82,26 @@ export class FromMqtt implements AmqpSender {
   ): Promise<QueueCopies> {
     const { queues: routed, refusal, delay } = await found;
     const topic = this.#bridge.mqtt.topicOf(name);
-    let queues = withoutQueueOn(topic, routed);
+    const bound = withoutQueueOn(topic, routed);
     const client = this.#client;
     const allowExchange = (): void => {
       client.allow('write', 'exchange', exchange.name, exchange.resource);
       client.allowKey('write', exchange, message.routingKey, client.principal.clientId);
     };
-    const ofExchange = queues.length > 0 && message.exchange !== '' ? denialOf(allowExchange) : undefined;
+    const ofExchange = bound.length > 0 && message.exchange !== '' ? denialOf(allowExchange) : undefined;
     if (ofExchange !== undefined) return { denial: ofExchange };
     // an exclusive queue can be forbidden through one exchange and permitted through another
-    const forbidden = withoutQueueOn(topic, [...skipped]).find((queue) => !queues.includes(queue));
+    const forbidden = withoutQueueOn(topic, [...skipped]).find((queue) => !bound.includes(queue));
     const ofQueue =
       forbidden &&
       denialOf(() => client.allow('write', 'queue', forbidden.name, through(exchange.resource, forbidden.resource)));
-    let denial = ofQueue ?? (refusal && toStorageError(refusal));
-    for (const queue of isWill ? queues : []) {
-      const error = await this.#check(message, { queues: [queue], delay }).then(() => undefined, toStorageError);
-      if (error?.retryable) throw error;
-      if (error !== undefined) [queues, denial] = [queues.filter((each) => each !== queue), error];
-    }
+    const ofRouting = ofQueue ?? (refusal && toStorageError(refusal));
+    if (bound.length === 0) return { denial: ofRouting };
+    const { queues, rejection } = await (isWill ? this.#checkWill(message, bound) : this.#check(message, bound));
+    const denial = rejection ?? ofRouting;
     if (queues.length === 0) return { denial };
-    const enqueue = await this.#check(message, { queues, delay });
+    const enqueue = (some: readonly KnownQueue[], sink: PublishSink): Promise<void> | undefined =>
+      this.#publishing.enqueueChecked(message, { queues: some, delay }, sink);
     const { records, others } = inTransaction
       ? await recordsFor(client, message, { queues, delay })
       : { records: [], others: queues };
@@ -120,11 +126,31 @@ export class FromMqtt implements AmqpSender {
     return { records, copy, storeRest, denial };
   }
 
-  /** @throws if the message is too large, or a queue's schema refuses it */
-  async #check(message: Message, destinations: Destinations): ReturnType<Publishing['prepare']> {
+  /** @throws if the message is too large, or a queue's schema rejects it */
+  async #check(message: Message, queues: readonly KnownQueue[]): Promise<Accepted> {
     checkSize(message, this.#settings);
-    this.#publishing ??= new Publishing(this.#client);
-    return await this.#publishing.prepare(message, destinations);
+    await this.#publishing.checkSchemas(message, queues);
+    return { queues };
+  }
+
+  /** Nobody could send a will again, so it skips the queues that reject it. @throws if a check can be retried */
+  async #checkWill(message: Message, queues: readonly KnownQueue[]): Promise<Accepted> {
+    let rejection = denialOf(() => checkSize(message, this.#settings));
+    if (rejection !== undefined) return { queues: [], rejection };
+    const accepting: KnownQueue[] = [];
+    for (const queue of queues) {
+      const error = await this.#publishing.checkSchemas(message, [queue]).then(() => undefined, toStorageError);
+      if (error?.retryable) throw error;
+      if (error === undefined) accepting.push(queue);
+      else rejection = error;
+    }
+    return { queues: accepting, rejection };
+  }
+
+  /** Created on first use, since most MQTT publishers reach no queue. */
+  get #publishing(): Publishing {
+    this.#lazyPublishing ??= new Publishing(this.#client);
+    return this.#lazyPublishing;
   }
 }
 

@@ -135,19 +135,17 @@ export class Publishing {
     });
   }
 
-  /**
-   * For a message from MQTT, which the bridge has routed. Checks the queues' schemas, and returns the step that stores
-   * it in some of them.
-   */
-  async prepare(
-    message: Message,
-    { queues, delay }: Destinations,
-  ): Promise<(some: readonly KnownQueue[], sink: PublishSink) => Promise<void> | undefined> {
+  /** For a message from MQTT, which the bridge has routed. @throws if a queue's schema refuses it */
+  async checkSchemas(message: Message, queues: readonly KnownQueue[]): Promise<void> {
     for (const queue of queues) {
       const wait = this.#checkSchema(queue, message) ?? this.#budget.turn();
       if (wait !== undefined) await wait;
     }
-    return (some, sink) => this.#enqueue({ message, queues: some, delay, checks: undefined }, sink, 0);
+  }
+
+  /** Stores a message that has passed {@link checkSchemas}. */
+  enqueueChecked(message: Message, { queues, delay }: Destinations, sink: PublishSink): Promise<void> | undefined {
+    return this.#enqueue({ message, queues, delay, checks: undefined }, sink, 0);
   }
 
   #runInOrder(bytes: number, work: () => Promise<void>): Promise<void> | undefined {

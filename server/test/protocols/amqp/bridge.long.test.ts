@@ -1,7 +1,7 @@
 /** Tests the bridge between MQTT and AMQP through amq.topic. */
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { Publisher } from '@robustmq/broker-common';
+import { Publisher, Schemas } from '@robustmq/broker-common';
 import { StorageError, silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import rhea from 'rhea';
@@ -476,6 +476,35 @@ test.each([
     expect([await drainQueue(channel, 'plain'), await drainQueue(channel, 'typed')]).toEqual([['will'], []]);
   }),
 );
+
+test("a will is checked once against a queue's schema", () =>
+  withBridge(async (node, channel) => {
+    await declareAndBind(channel, 'typed', 'a.*');
+    await fetch(`${urlOf(node)}/subjects/typed-value/versions`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ schemaType: 'JSON', schema: '{"type":"object"}' }),
+    });
+    await node.storage.alterTopic('typed', { valueSchema: 'typed-value' });
+    const check = vi.spyOn(Schemas.prototype, 'check');
+    onTestFinished(() => check.mockRestore());
+    const subscriber = await mqttOn(node, 's', { filter: 'a/+' });
+    (await mqttOn(node, 'd', { will: { topic: 'a/w', payload: Buffer.from('{}'), qos: 1 } })).drop();
+    expect([await subscriber.atLeast(1), await drainQueue(channel, 'typed')]).toEqual([['{}'], ['{}']]);
+    expect(check.mock.calls.filter(([topic]) => topic.name === 'typed')).toHaveLength(1);
+  }));
+
+test('a will that is too large for AMQP still reaches MQTT subscribers', () =>
+  withBridge(
+    async (node, channel) => {
+      await declareAndBind(channel, 'q', 'a.*');
+      const subscriber = await mqttOn(node, 's', { filter: 'a/+' });
+      const text = 'x'.repeat(5000);
+      (await mqttOn(node, 'd', { will: { topic: 'a/w', payload: Buffer.from(text), qos: 1 } })).drop();
+      expect([await subscriber.atLeast(1), await drainQueue(channel, 'q')]).toEqual([[text], []]);
+    },
+    ['brokers.amqp.maxMessageBytes=4096'],
+  ));
 
 test('the delayed copy of a QoS 2 message is stored once, however often the message is sent', () =>
   withBridge(async (node, channel) => {
