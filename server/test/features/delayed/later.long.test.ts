@@ -302,7 +302,7 @@ test('topic delete counts the delayed messages that go with the topic', () =>
     await http(node, 'DELETE', `topics/orders/later/${cancelled.id}`);
     expect(await effects()).toMatchObject({ records: 2500, backup: 'no' });
     const { out } = await command(['topic', 'delete', 'orders'], { node });
-    expect(out).toContain('This deletes 2500 delayed messages.');
+    expect(out).toContain('This deletes 2,500 delayed messages.');
     expect(out).not.toContain('No stored record');
     await command(['topic', 'create', 'orders'], { node });
     expect(await effects()).toMatchObject({ records: 0, lines: ['No stored record goes now.'] });
