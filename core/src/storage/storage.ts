@@ -403,7 +403,6 @@ class NodeStorage implements InternalStorage {
     this.#manifests.linked.committed(producerId, topicIds);
   }
 
-  /** @internal Whether the topic's engine loses its records when the process ends. */
   isVolatile({ settings }: Topic): boolean {
     return this.#environment.engines.get(settings.engine)?.capabilities.durability === 'none';
   }

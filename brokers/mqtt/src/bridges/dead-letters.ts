@@ -63,8 +63,6 @@ export interface DeadLetterOptions {
   report(problem: string): void;
 }
 
-type Volatility = { isVolatile?(topic: Topic): boolean }; // the published types leave it out
-
 /** Writes the messages that one bridge gives up to its dead-letter topic. */
 export class BridgeDeadLetters {
   readonly #options: DeadLetterOptions;
@@ -184,7 +182,7 @@ export class BridgeDeadLetters {
 }
 
 /** Overrides the settings that would lose dead letters, unless the operator chose them for this topic. */
-async function safeguardsFor(topic: Topic, storage: StorageAdapter & Volatility): Promise<TopicOverrides> {
+async function safeguardsFor(topic: Topic, storage: StorageAdapter): Promise<TopicOverrides> {
   const { settings, origins } = topic;
   const isInherited = (path: keyof typeof settings): boolean =>
     settings[path] !== undefined && origins[path] !== 'topic' && !origins[path]?.includes('bridge-dead');
