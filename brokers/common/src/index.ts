@@ -22,10 +22,6 @@ export {
 } from './access/access-store.ts';
 export type { AuditEvent } from './access/audit-event.ts';
 export { checkRule } from './access/check-rule.ts';
-export {
-  /** @deprecated */
-  lruSet as setNewest,
-} from './access/lru-set.ts';
 export type { PasswordHash } from './access/password-hash.ts';
 export type { UserRow } from './access/rows.ts';
 export {

@@ -16,7 +16,6 @@ export {
   UserPermissions,
 } from './access/amqp/user-permissions.ts';
 export { identify } from './access/identify.ts';
-export { lruSet } from './access/lru-set.ts';
 export { compileNamePattern, type NamePattern, patternFor } from './access/name-pattern.ts';
 export { PasswordChecks } from './access/password-checks.ts';
 export { HASH_ALGORITHMS } from './access/password-hash.ts';

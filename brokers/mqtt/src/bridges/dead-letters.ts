@@ -7,7 +7,7 @@ import {
   toDeadLetter,
   toRecord,
 } from '@robustmq/broker-common';
-import { appendWhenReady, BRIDGE_DEAD_LETTER_PREFIX, lruSet, validateRecord } from '@robustmq/broker-common/internal';
+import { appendWhenReady, BRIDGE_DEAD_LETTER_PREFIX, validateRecord } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
   encodeBatch,
@@ -20,7 +20,7 @@ import {
   type Topic,
   type TopicOverrides,
 } from '@robustmq/core';
-import { Condition, errorMessage } from '@robustmq/core/internal';
+import { Condition, errorMessage, lruCache } from '@robustmq/core/internal';
 import type { ShardOffset } from '../fanout/shared-group.ts';
 import { isServerOnly } from '../handlers/publish.ts';
 import type { MqttSettings } from '../settings.ts';
@@ -28,6 +28,7 @@ import type { BridgeCounters, Direction } from './counters.ts';
 import { LetterSources } from './letter-sources.ts';
 import { bridgeSessionId } from './session-id.ts';
 
+const MAX_RETAINED_NAMES = 10_000;
 const MIB = 1024 * 1024;
 /** There is no limit on bytes, because a permission that is revoked by mistake sends the whole backlog here. */
 const OVERRIDES = { shards: 1, cleanup: 'delete' } as const;
@@ -68,7 +69,7 @@ export class BridgeDeadLetters {
   readonly #options: DeadLetterOptions;
   readonly #router: TopicRouter;
   /** Retained messages are offered again on each connection. For those that were kept: whether they end it. */
-  readonly #retained = new Map<string, boolean>();
+  readonly #retained = lruCache<string, boolean>(MAX_RETAINED_NAMES);
   #opening: Promise<Topic> | undefined;
   readonly #sources: LetterSources;
   #pendingBytes = 0;
@@ -99,7 +100,7 @@ export class BridgeDeadLetters {
       isDone = !connection.hasEnded && (await this.#write(refused));
     }
     this.#pendingBytes -= bytes;
-    if (isDone && key !== undefined) lruSet(this.#retained, key, closes);
+    if (isDone && key !== undefined) this.#retained.set(key, closes);
     if (this.#pendingBytes === 0) this.#written.notifyAll();
   }
 

@@ -1,5 +1,5 @@
 import { type SegmentId, type SegmentRead, type SegmentReader, StorageError } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage, lruCache } from '@robustmq/core/internal';
 import type { CopyWriter, SegmentStore } from '@robustmq/engine-segment-store';
 import { copyMayUseReserve } from '../copy-name.ts';
 import { WINDOW_BYTES } from '../limits.ts';
@@ -61,7 +61,7 @@ export class Replica implements ReplicaPort {
   readonly #writers = new Map<string, WriterEntry>();
   /** Per copy, the committed offset reported by its writer. */
   readonly #committed = new Map<string, number>();
-  readonly #readers = new Map<string, Promise<SegmentReader>>();
+  readonly #readers = lruCache<string, Promise<SegmentReader>>(MAX_READERS);
 
   constructor(options: ReplicaOptions) {
     this.#options = options;
@@ -303,8 +303,6 @@ export class Replica implements ReplicaPort {
     const known = this.#readers.get(copy);
     if (known !== undefined) return known;
     const reader = this.#options.store.copies.reader(copy);
-    const [oldest] = this.#readers.keys();
-    if (this.#readers.size >= MAX_READERS && oldest !== undefined) this.#readers.delete(oldest);
     this.#readers.set(copy, reader);
     reader.catch(() => void this.#readers.delete(copy));
     return reader;
