@@ -73,8 +73,6 @@ export {
   suggest,
 } from './runtime/suggest.ts';
 export {
-  /** @deprecated */
-  ambiguityHint as twoMeanings,
   formatUnit,
   parseUnit,
   /** @deprecated */

@@ -13,4 +13,4 @@ export { DAMAGE_CODES, describeError, errorToJson, messageWithHint, RobustError 
 export { openFile } from '../runtime/fs/open-file.ts';
 export { didYouMean } from '../runtime/suggest.ts';
 export { systemClock } from '../runtime/system.ts';
-export { ambiguityHint, formatUnit, missingUnit, parseUnit } from '../runtime/units.ts';
+export { formatUnit, missingUnit, parseUnit } from '../runtime/units.ts';

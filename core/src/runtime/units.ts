@@ -95,22 +95,6 @@ export function parseNumber(text: string): number | undefined {
   return new RegExp(`^[-+]?${AMOUNT}$`).test(text) ? Number(text.replaceAll('_', '')) : undefined;
 }
 
-/** A hint for text that looks like a number, duration or size but is rejected as ambiguous. */
-export function ambiguityHint(text: string, unit?: Unit): string | undefined {
-  const [, first = '', rest = ''] = /^([0-9]{1,3})((?:[.,][0-9]{3})+)(?![0-9.,])/.exec(text.trim()) ?? [];
-  if (rest !== '') {
-    const [digits, decimals] = [first + rest.replaceAll(/[.,]/g, ''), Number(`${first}.${rest.slice(1)}`)];
-    return Number.isNaN(decimals) ? `Write ${digits}` : `Write ${digits} or ${decimals}: it could be either`;
-  }
-  if (/[0-9],[0-9]/.test(text)) return 'Write a point instead of the comma';
-  const missing = unit && missingUnit(unit, text);
-  if (missing !== undefined || unit !== 'ms') return missing;
-  if (/[0-9] *M\b/.test(text)) return 'M could be minutes or months: write m for minutes';
-  return /[0-9] *(mo|months?|y|yrs?|years?)\b/i.test(text)
-    ? 'Months and years differ in length: write days'
-    : undefined;
-}
-
 /** The shortest exact form, for messages and `config print`: 5400000 is `1h30m`, 134217728 is `128MiB`. */
 export function formatUnit(unit: Unit, value: number): string {
   if (value === -1 || value === Number.MAX_SAFE_INTEGER) return unit === 'ms' ? 'never' : 'unlimited';

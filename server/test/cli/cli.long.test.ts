@@ -77,7 +77,7 @@ test.each([
     /^USAGE: nonsense is not an http:\/\/ or https:\/\/ URL/,
   ],
   ['an invalid duration', ['topic', 'create', 'x', '--retention', 'soon'], 2, /--retention can't be "soon"/],
-  ['an ambiguous unit', ['topic', 'create', 'x', '--retention', '1M'], 2, /"1M"\. M could be minutes or months/],
+  ['an ambiguous unit', ['topic', 'create', 'x', '--retention', '1M'], 2, /"1M"\. Use a duration such as 7d/],
   [
     'a setting that cannot be reset',
     ['topic', 'alter', 'x', '--reset', 'bla'],

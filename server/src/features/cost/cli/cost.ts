@@ -1,7 +1,7 @@
 import { systemClock } from '@robustmq/core';
 import { type Config, formatUnit, parseUnit } from '@robustmq/core/config';
 import { erasureDelayMs, resolveSettings } from '@robustmq/core/internal';
-import { ambiguityHint } from '@robustmq/core/internal/cli';
+import { missingUnit } from '@robustmq/core/internal/cli';
 import {
   ADMIN_FLAG,
   type Call,
@@ -317,7 +317,7 @@ function retentionFlag(call: Call, fallback: number): number {
     throw usage(
       cost,
       `--retention can't be ${JSON.stringify(text)}`,
-      ambiguityHint(text ?? '', 'ms') ?? 'For example: 30d.',
+      missingUnit('ms', text ?? '') ?? 'For example: 30d.',
     );
   return pricedRetentionMs(ms);
 }

@@ -1,5 +1,5 @@
 import type { QueueSummary } from '@robustmq/broker-common';
-import { ambiguityHint, formatUnit, parseUnit } from '@robustmq/core/internal/cli';
+import { formatUnit, missingUnit, parseUnit } from '@robustmq/core/internal/cli';
 import { BACKLOGS, QUEUES } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';
 import { RETRIED_YES_FLAG, withConfirmation } from '../../../cli/ask.ts';
@@ -111,7 +111,7 @@ const queueSet: Command = {
       const text = call.flags.get(flag);
       if (text === undefined || text === 'default') return text && null;
       const value = parse(text);
-      const hint = flag === 'visibility' ? ambiguityHint(text, 'ms') : undefined;
+      const hint = flag === 'visibility' ? (missingUnit('ms', text) ?? 'Use a duration such as 30s') : undefined;
       if (value === undefined) throw usage(queueSet, `--${flag} can't be ${JSON.stringify(text)}`, hint);
       return value;
     };

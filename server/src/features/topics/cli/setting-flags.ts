@@ -1,7 +1,7 @@
 /** Topic settings on the command line: their flags, and the text form of their values. */
 import type { ArchiveTier } from '@robustmq/core';
 import type { Json } from '@robustmq/core/config';
-import { ambiguityHint, didYouMean, formatUnit, parseUnit } from '@robustmq/core/internal/cli';
+import { didYouMean, formatUnit, missingUnit, parseUnit } from '@robustmq/core/internal/cli';
 import type { Call, Command } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import { mirrorView } from '../../mirror/cli/topic-view.ts';
@@ -141,7 +141,7 @@ function settingFrom(flag: string, { value: kind, hint }: SettingFlag, text: str
   const unit = kind === 'TIME' ? 'ms' : 'bytes';
   const value = kind === 'N' ? (/^[0-9]+$/.test(text) ? Number(text) : undefined) : parseUnit(unit, text, flag);
   if (value === undefined)
-    throw usage(command, `--${flag} can't be ${JSON.stringify(text)}`, ambiguityHint(text, unit) ?? hint);
+    throw usage(command, `--${flag} can't be ${JSON.stringify(text)}`, missingUnit(unit, text) ?? hint);
   return value;
 }
 
@@ -171,7 +171,7 @@ function parseTiers(text: string, command: Command): { to: string; after: number
     throw usage(
       command,
       `--archive-tiers can't be ${JSON.stringify(text)}`,
-      ambiguityHint(age, 'ms') ?? 'List instances and ages, such as cold:30d,frozen:365d, or use none',
+      missingUnit('ms', age) ?? 'List instances and ages, such as cold:30d,frozen:365d, or use none',
     );
   });
 }
