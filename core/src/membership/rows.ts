@@ -64,7 +64,7 @@ export interface NodeRow extends NodeTraits {
   readonly commit?: string;
   /** The highest format that its release knows. A decoded row always has it. */
   readonly format?: number;
-  /** Its start may still be refused, so the format does not rise yet. Set only while the format is lower than its own. */
+  /** Its start may still be refused, so the format must not rise yet. Set only while it knows a higher one. */
   readonly isStarting?: boolean;
   /** For a disposable broker: how long it may be down before it is removed. */
   readonly removeAfterMs?: number;

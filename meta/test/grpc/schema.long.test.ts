@@ -35,7 +35,7 @@ it('a client generated from meta.proto with standard tools is served after it pr
   headers.set('robustmq-proof', createHmac('sha256', TOKEN).update(`["who connects","n","${nonce}"]`).digest('base64'));
   await expect(connect(begin.at, headers)('Get', { key: 'k' })).rejects.toMatchObject(refused);
 
-  const { id } = await call('Join', { disk: 'd', roles: ['broker'] });
+  const { id } = await call('Join', { disk: 'd', roles: ['broker'], format: 2 });
   headers.set('robustmq-node', `${id}`);
   await expect(call('BeginSession', { session: '1-s' })).rejects.toThrow(/a session of node 2/);
   await call('BeginSession', { session: '2-s' });

@@ -111,7 +111,7 @@ it('a recovered cluster skips the ids that its lost members may have assigned', 
   await joinDisposable();
   await skipLostCommits(meta, random);
   expect((await joinDisposable()).id).toBeGreaterThan(FIRST + 100_000);
-  expect((await readMembers(meta)).size).toBe(3 + 2 + 1);
+  expect((await readMembers(meta)).size).toBe(3 + 2);
 });
 
 it('the last id is a valid Kafka broker id, and one more broker is refused', async () => {

@@ -25,19 +25,11 @@ import {
   rowsOf,
 } from '@robustmq/core/internal';
 import type { DataDirectory } from './data-directory.ts';
+import type { FormatStatus } from './format-status.ts';
 import type { Problem } from './readiness.ts';
 
 /** Rounds are started by changes in Meta. This one repeats what has failed. */
 const RETRY_MS = 2000;
-
-export interface FormatStatus {
-  /** What may be stored. */
-  readonly current: number;
-  /** The highest format that this node knows. */
-  readonly highest: number;
-  /** The nodes that must start on a release with that format before the format rises. */
-  readonly waitsFor: readonly number[];
-}
 
 export interface NodeFormatOptions {
   readonly nodeId: number;

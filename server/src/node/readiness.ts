@@ -3,7 +3,7 @@ import type { InternalStorage } from '@robustmq/core/internal';
 import { isUnhealthy } from '@robustmq/core/internal/cli';
 import type { LevelMeta } from '@robustmq/meta';
 import type { MemoryStatus } from '../memory/memory-account.ts';
-import type { FormatStatus } from './node-format.ts';
+import type { FormatStatus } from './format-status.ts';
 
 export type Phase = 'starting' | 'running' | 'draining' | 'failed';
 

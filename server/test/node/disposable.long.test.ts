@@ -137,7 +137,7 @@ test(
     await leaveState(one);
     expect((await cli('queue set work')).error).toBe('');
     expect([await one.stop(), await two.stop()]).toEqual([0, 0]);
-    await expect.poll(rowsOfBrokers, POLL_OPTIONS).toEqual([`member/${FIRST_ID + 2}`]);
+    await expect.poll(rowsOfBrokers, POLL_OPTIONS).toEqual([]);
     expect((await cli('cluster status')).out).toContain('Disposable brokers: 2 joined, 2 removed.');
     await expect.poll(() => http(member, 'metrics')).toMatch(/^robust_cluster_disposable_removals_total 2$/m);
     await expectNoBroker();
@@ -163,7 +163,7 @@ test(
     const again = await start('paused', sets);
     expect(await brokers()).toMatchObject([{ id: nodeId + 1, state: 'up' }]);
     await again.kill();
-    await expect.poll(rowsOfBrokers, POLL_OPTIONS).toEqual([`member/${nodeId + 2}`]);
+    await expect.poll(rowsOfBrokers, POLL_OPTIONS).toEqual([]);
   },
   TEST_TIMEOUT_MS,
 );

@@ -1,6 +1,6 @@
 import { buildName } from '../../build-name.ts';
 import type { MemoryStatus } from '../../memory/memory-account.ts';
-import { formatText } from '../../node/format-text.ts';
+import { formatText } from '../../node/format-status.ts';
 import { type NodeStatus, problemText } from '../../node/readiness.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Command, EXIT, JSON_FLAG } from '../command.ts';

@@ -5,7 +5,7 @@ import { formatUnit, hasRole, NODE_ROLES } from '@robustmq/core/internal/cli';
 import { buildName } from '../../../build-name.ts';
 import { roughSize } from '../../../cli/progress.ts';
 import { rangesText, table } from '../../../cli/table.ts';
-import { formatText } from '../../../node/format-text.ts';
+import { formatText } from '../../../node/format-status.ts';
 import type { ClusterJson } from '../cluster-routes.ts';
 
 /** Clock skew below this is not shown: heartbeats are sent twice a second and take time to arrive. */
