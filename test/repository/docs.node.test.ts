@@ -63,27 +63,7 @@ test('every setting of core has a description', () => {
 });
 
 test('links between our own pages resolve, including their anchors', () => {
-  const pages = new Map(
-    [
-      'docs',
-      'conformance',
-      'create-robust-engine',
-      'engines',
-      'brokers',
-      'core',
-      'meta',
-      'proto',
-      'server',
-      'examples',
-      'docker',
-    ]
-      .flatMap((folder) => filesBelow(join(ROOT, folder)))
-      .filter(({ path }) => path.endsWith('.md'))
-      .map(({ path, text }) => [path, text]),
-  );
-  for (const path of ['README.md', 'CONTRIBUTING.md', 'CHANGELOG.md', 'test/README.md', 'bench/README.md'])
-    pages.set(path, readFileSync(join(ROOT, path), 'utf8'));
-  const broken = [...pages].flatMap(([path, text]) =>
+  const broken = ownPages().flatMap(({ path, text }) =>
     [...text.matchAll(/\]\(([^)#\s]*)(?:#([^)\s]+))?\)/g)]
       .filter(([, target]) => !/^[a-z]+:/.test(target))
       .filter(([, target, heading]) => {
@@ -96,6 +76,27 @@ test('links between our own pages resolve, including their anchors', () => {
       .map(([link]) => `${path} -> ${link}`),
   );
   expect(broken).toEqual([]);
+});
+
+test('only the pages about releases name an earlier one', () => {
+  const aboutReleases = /^(CHANGELOG\.md|docs\/.*\b(upgrading|versioning)\.md)/;
+  const commits = globSync('*/', { cwd: join(ROOT, 'test/released') });
+  expect(commits.length).toBeGreaterThan(5);
+  const past = new RegExp(
+    [
+      ...commits,
+      // a plug-in's first version is 0.1.0 too, and a scorecard says which suite measured it
+      '(?<!suite )\\b0\\.1\\.[1-9]\\d*\\b',
+      '(release|chart) 0\\.1\\.0',
+      '(older|earlier|early) (release|node)',
+      '\\ba rollback|rollback check|roll back (a node|to)',
+    ].join('|'),
+    'gi',
+  );
+  const found = ownPages()
+    .filter(({ path }) => !aboutReleases.test(path))
+    .flatMap(({ path, text }) => (text.match(past) ?? []).map((words) => `${path}: ${words}`));
+  expect(found).toEqual([]);
 });
 
 test('the README has at most 120 lines', () => {
@@ -144,3 +145,28 @@ test('every page and anchor that the source, dashboard, chart or templates name 
   );
   expect(broken).toEqual([]);
 });
+
+/** The manual, and the pages at the top of the repository and in its packages. */
+function ownPages() {
+  const folders = [
+    'docs',
+    'conformance',
+    'create-robust-engine',
+    'engines',
+    'brokers',
+    'core',
+    'meta',
+    'proto',
+    'server',
+    'tables',
+    'examples',
+    'docker',
+  ];
+  return [
+    ...folders.flatMap((folder) => filesBelow(join(ROOT, folder))).filter(({ path }) => path.endsWith('.md')),
+    ...globSync(['*.md', '{test,bench}/README.md'], { cwd: ROOT }).map((path) => ({
+      path,
+      text: readFileSync(join(ROOT, path), 'utf8'),
+    })),
+  ];
+}
