@@ -40,7 +40,7 @@ const member = await startNode(await configIn(directory, ['roles=[meta,journal]'
   wrapMeta: (opened) => (meta = opened),
 });
 try {
-  // the first broker leaves two permanent rows: the id counter, and a placeholder that reserves the next id
+  // the first broker leaves a permanent row: the id counter
   await joinAndVanish(0);
   const before = await rowsWithoutBrokers();
   const began = performance.now();
