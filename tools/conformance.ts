@@ -9,16 +9,12 @@ import { existsSync, readdirSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import {
-  checks,
-  defaultJobs,
-  describePromises,
-  formatFailure,
-  formatScorecard,
-  judge,
-  loadSubject,
-  prove,
-} from '@robustmq/conformance';
+import { judge, loadSubject, prove } from '@robustmq/conformance';
+import { defaultJobs } from '../conformance/src/cli/arguments.ts';
+import { formatFailure } from '../conformance/src/cli/card.ts';
+import { describePromises } from '../conformance/src/describe.ts';
+import { checks } from '../conformance/src/promises.ts';
+import { formatScorecard } from '../conformance/src/scorecard.ts';
 import { seed as defaultSeed } from '../test/support/seeds.ts';
 import { findUnexercisedFaults } from './suites/shown-faults.ts';
 

@@ -15,7 +15,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { Disks } from '../../test/faults/chaos/disks.ts';
 import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
 import { Fields } from '../../test/support/kafka-fields.ts';

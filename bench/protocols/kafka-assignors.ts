@@ -3,7 +3,7 @@
  * joins. This covers the assignment and the encoding of the changed rows, without the disk.
  */
 
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { ASSIGNORS, type Assignor } from '../../brokers/kafka/src/groups/consumer/assignors.ts';
 import type { ConsumerHeartbeatCommand } from '../../brokers/kafka/src/groups/consumer/commands.ts';
 import { groupMachine } from '../../brokers/kafka/src/groups/group-machine.ts';

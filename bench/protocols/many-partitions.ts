@@ -10,8 +10,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
-import { loadConfig } from '@robustmq/core/config';
-import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, startNode } from '@robustmq/server';
+import { loadConfig } from '@robustmq/core/internal/config';
+import { startNode } from '@robustmq/server';
+import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../../server/src/node/plugins.ts';
 import { machineFacts } from '../support/machine.ts';
 import { longestTurns } from '../support/turns.ts';
 

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { type Codec, encodeBatch } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { ServerProcess } from '../../test/support/server-process.ts';
 import { median } from '../support/closed-loop.ts';
 import { produceBatch } from '../support/kafka-load.ts';

@@ -7,7 +7,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { TopicMapping, TopicRouter, toRecord } from '@robustmq/broker-common';
+import { TopicMapping, TopicRouter, toRecord } from '@robustmq/broker-common/internal/mqtt';
 import { encodeBatch, noopMetrics, type RecordToWrite, silentLogger, systemClock } from '@robustmq/core';
 import type { RunningNode } from '@robustmq/server';
 import { RetainedMessages } from '../../brokers/mqtt/src/retained/retained-messages.ts';

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { encodeBatch } from '@robustmq/core';
-import { Semaphore } from '@robustmq/core/internal';
+import { Semaphore } from '@robustmq/core/internal/runtime';
 import mqttPacket from 'mqtt-packet';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';

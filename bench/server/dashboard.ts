@@ -7,7 +7,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { Pace, systemClock } from '@robustmq/core';
+import { systemClock } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { PAGES } from '../../server/dashboard/pages.ts';
 import { startBusyNode } from '../../test/clients/dashboard/busy-node.ts';
 import { startChromium } from '../../test/clients/dashboard/chromium.ts';

@@ -2,7 +2,6 @@ import { mkdir } from 'node:fs/promises';
 import {
   type EngineDefinition,
   encodeBatch,
-  lockDirectory,
   nodeFileSystem,
   noopMetrics,
   type OpenEngineInstance,
@@ -13,6 +12,7 @@ import {
   systemClock,
   systemRandom,
 } from '@robustmq/core';
+import { lockDirectory } from '@robustmq/core/internal/runtime';
 import { MemoryMeta } from '@robustmq/core/testing';
 import type { Send } from './closed-loop.ts';
 

@@ -1,12 +1,7 @@
 import { silentLogger } from '@robustmq/core';
-import { loadConfig } from '@robustmq/core/config';
-import {
-  FIRST_PARTY_BROKERS,
-  FIRST_PARTY_ENGINES,
-  type NodeWorld,
-  type RunningNode,
-  startNode,
-} from '@robustmq/server';
+import { loadConfig } from '@robustmq/core/internal/config';
+import { type NodeWorld, type RunningNode, startNode } from '@robustmq/server';
+import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../../server/src/node/plugins.ts';
 
 /** Starts an in-process node without protocols: only core and the engines, as the server assembles them. */
 export async function storageNode(

@@ -1,7 +1,10 @@
 // Runs one mutant in its own process, which the mutant may leave in any state: `node run-one.ts <file> <scope> <seed>`.
 // Prints the verdict as JSON. Names such as `sound/memory` select a correct engine.
-import { checks, runScorecard, type Scorecard } from '@robustmq/conformance';
+
+import type { Scorecard } from '@robustmq/conformance';
 import { STAGES, stageOf } from '../src/cli/stages.ts';
+import { checks } from '../src/promises.ts';
+import { runScorecard } from '../src/scorecard.ts';
 import { allMutants } from './all.ts';
 import { runMutant, type Scope, type Verdict } from './run.ts';
 import { loadCorrectEngine } from './sound.ts';

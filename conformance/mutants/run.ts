@@ -1,4 +1,5 @@
-import { checks, runScorecard } from '@robustmq/conformance';
+import { checks } from '../src/promises.ts';
+import { runScorecard } from '../src/scorecard.ts';
 import type { FoundMutant } from './all.ts';
 import { stageOf } from './mutant.ts';
 

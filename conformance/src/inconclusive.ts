@@ -2,7 +2,7 @@ import { AssertionError } from 'node:assert';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { systemClock } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { Inconclusive } from './check.ts';
 import type { ServiceAddress } from './service-world.ts';
 

@@ -1,4 +1,5 @@
-import { checkBatch, nextOffset, type SegmentReader } from '@robustmq/core';
+import { nextOffset, type SegmentReader } from '@robustmq/core';
+import { checkBatch } from '@robustmq/core/internal/batch';
 import { withBaseOffset } from './batches.ts';
 import type { EngineHarness, Log } from './check.ts';
 import { chunks } from './checks/segments.ts';

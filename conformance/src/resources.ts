@@ -1,7 +1,8 @@
 import { readdirSync, readlinkSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { type Clock, sleep, systemClock, type Timer } from '@robustmq/core';
+import { type Clock, systemClock, type Timer } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 
 /** Number of open file descriptors in this process; `undefined` if the system does not report it. */
 export function openFiles(): number | undefined {

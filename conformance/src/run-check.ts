@@ -1,5 +1,5 @@
 import type { EngineDefinition } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import {
   type Check,
   type EngineHarness,

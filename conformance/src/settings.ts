@@ -7,9 +7,9 @@ import {
   type Json,
   type JsonObject,
   readConfigFile,
+  resolvePaths,
   validatePart,
-} from '@robustmq/core/config';
-import { resolvePaths } from '@robustmq/core/internal/config';
+} from '@robustmq/core/internal/config';
 
 /** Settings as a node passes them to an engine: validated, with units converted to numbers and defaults filled in. */
 export type Settings = Readonly<Record<string, unknown>>;

@@ -1,6 +1,5 @@
 import {
   type EngineDefinition,
-  NO_ARCHIVE,
   noopMetrics,
   openStorage,
   type Shard,
@@ -10,6 +9,7 @@ import {
   systemRandom,
   type TopicSettings,
 } from '@robustmq/core';
+import { NO_ARCHIVE } from '@robustmq/core/internal/topics';
 import type { ShardHarness } from './check.ts';
 import { SeverableMeta } from './severable-meta.ts';
 import { type EngineWorld, openWorld, type WorldOptions } from './world.ts';

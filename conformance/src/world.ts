@@ -6,7 +6,6 @@ import {
   type EngineContext,
   type EngineDefinition,
   type FileSystem,
-  lockDirectory,
   type Meta,
   nodeFileSystem,
   noopMetrics,
@@ -17,8 +16,10 @@ import {
   systemClock,
   systemRandom,
 } from '@robustmq/core';
-import { metaOfInstance } from '@robustmq/core/internal';
-import { FaultPlan, faultyFileSystem, MemoryMeta } from '@robustmq/core/testing';
+import { metaOfInstance } from '@robustmq/core/internal/engine';
+import { lockDirectory } from '@robustmq/core/internal/runtime';
+import { FaultPlan, faultyFileSystem } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import type { EngineFactory, EngineHarness, ServiceControl } from './check.ts';
 import type { FlakyLink } from './faults-net/flaky-link.ts';
 import { SeverableMeta } from './severable-meta.ts';

@@ -1,9 +1,12 @@
 import { readFile } from 'node:fs/promises';
-import { checks, describePromises, openWorld, promises, runScorecard, settingsOf } from '@robustmq/conformance';
+import { openWorld, settingsOf } from '@robustmq/conformance';
 import type { EngineDefinition, StorageEngine } from '@robustmq/core';
 import memory from '@robustmq/engine-memory';
 import { describe, expect, it } from 'vitest';
 import { broken, MEMORY_ENGINE } from '../mutants/mutant.ts';
+import { describePromises } from '../src/describe.ts';
+import { checks, promises } from '../src/promises.ts';
+import { runScorecard } from '../src/scorecard.ts';
 
 describe('the suite', () => {
   it('fails a check that hangs, and continues', async () => {

@@ -1,6 +1,7 @@
-import { type EngineHarness, openWorld, runScorecard, type Scorecard } from '@robustmq/conformance';
+import { type EngineHarness, openWorld, type Scorecard } from '@robustmq/conformance';
 import type { EngineDefinition } from '@robustmq/core';
 import { describe, expect, test } from 'vitest';
+import { runScorecard } from '../src/scorecard.ts';
 import { type Fault, oneFileEngine } from './power/one-file-engine.ts';
 
 const POWER_CUT_CHECK = 'SHARD-200';

@@ -3,10 +3,11 @@ import { once } from 'node:events';
 import { Agent, createServer, request } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { promisify } from 'node:util';
-import { type FlakyProxy, flakyProxy, LinkFaults } from '@robustmq/conformance';
 import { type Clock, systemClock } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, onTestFinished, test } from 'vitest';
+import { type FlakyProxy, flakyProxy } from '../src/faults-net/flaky-proxy.ts';
+import { LinkFaults } from '../src/faults-net/link-faults.ts';
 
 interface ProxyFixture {
   readonly proxy: FlakyProxy;

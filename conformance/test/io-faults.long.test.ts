@@ -1,12 +1,13 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { openWorld, runCheck } from '@robustmq/conformance';
+import { openWorld } from '@robustmq/conformance';
 import type { EngineDefinition } from '@robustmq/core';
 import memory from '@robustmq/engine-memory';
 import { describe, expect, it } from 'vitest';
 import type { Facts } from '../src/check.ts';
 import { ioFaultChecks } from '../src/checks/io-faults.ts';
 import { timeouts } from '../src/faults-io/ledger.ts';
+import { runCheck } from '../src/run-check.ts';
 import { type InjectedBugs, tinyFileEngine } from './tiny-file-engine.ts';
 
 async function run(

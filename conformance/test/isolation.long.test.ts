@@ -1,11 +1,12 @@
 import { closeSync, openSync } from 'node:fs';
-import { openWorld, runCheck } from '@robustmq/conformance';
+import { openWorld } from '@robustmq/conformance';
 import type { EngineContext, EngineDefinition, StorageEngine } from '@robustmq/core';
 import memory from '@robustmq/engine-memory';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Facts } from '../src/check.ts';
 import { isolationChecks } from '../src/checks/isolation.ts';
 import { leakChecks } from '../src/checks/leaks.ts';
+import { runCheck } from '../src/run-check.ts';
 import { type InjectedBugs, tinyFileEngine } from './tiny-file-engine.ts';
 
 const CORRECT_ENGINE = memory as EngineDefinition; // opened with a config that matches its schema

@@ -1,11 +1,12 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { openServiceWorld, runCheck, type ServiceNamespace } from '@robustmq/conformance';
+import { openServiceWorld, type ServiceNamespace } from '@robustmq/conformance';
 import type { EngineDefinition } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Facts } from '../src/check.ts';
 import { lateAnswerChecks } from '../src/checks/late-answers.ts';
+import { runCheck } from '../src/run-check.ts';
 import http from './http-engine.ts';
 import { fileServer } from './remote-files.ts';
 

@@ -1,8 +1,10 @@
-import { type EngineHarness, flakyProxy, openWorld, runCheck } from '@robustmq/conformance';
+import { type EngineHarness, openWorld } from '@robustmq/conformance';
 import type { EngineDefinition } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Facts } from '../src/check.ts';
 import { ioFaultChecks } from '../src/checks/io-faults.ts';
+import { flakyProxy } from '../src/faults-net/flaky-proxy.ts';
+import { runCheck } from '../src/run-check.ts';
 import { fileServer, remoteFiles } from './remote-files.ts';
 import { tinyFileEngine } from './tiny-file-engine.ts';
 

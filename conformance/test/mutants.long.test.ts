@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
-import { checks } from '@robustmq/conformance';
 import { describe, expect, it } from 'vitest';
 import { allMutants } from '../mutants/all.ts';
 import { describeMutants } from '../mutants/describe.ts';
 import { runMutant } from '../mutants/run.ts';
+import { checks } from '../src/promises.ts';
 
 const mutants = await allMutants();
 const long = new Set(checks.filter(({ isLong }) => isLong).map(({ id }) => id));

@@ -6,7 +6,8 @@ import { expect, test } from 'vitest';
  * In this check a reader waits for records, and the only thing pending is a timer that does not keep the process alive.
  */
 const PROGRAM = `
-import { openShardWorld, runScorecard } from '@robustmq/conformance';
+import { openShardWorld } from '@robustmq/conformance';
+import { runScorecard } from '../src/scorecard.ts';
 import engine from '@robustmq/engine-memory';
 const open = () => openShardWorld(engine, { config: { limitBytes: 33554432 } });
 const card = await runScorecard(engine, { kind: 'shard', open }, { only: ['SHARD-162'] });

@@ -1,8 +1,9 @@
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
-import { openWorld, runScorecard, settingsOf } from '@robustmq/conformance';
+import { openWorld, settingsOf } from '@robustmq/conformance';
 import { expect, onTestFinished, test } from 'vitest';
 import { broken, MEMORY_ENGINE } from '../mutants/mutant.ts';
+import { runScorecard } from '../src/scorecard.ts';
 
 test.for([
   ['a pool of 100 connections', 100, 0, /^passed/],

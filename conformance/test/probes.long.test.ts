@@ -1,14 +1,14 @@
 import {
-  checks,
   type EngineWorld,
   engineConformance,
   openShardWorld,
   openWorld,
-  runCheck,
   shardConformance,
 } from '@robustmq/conformance';
 import { encodeBatch, type SegmentWriter } from '@robustmq/core';
 import { describe, expect, it } from 'vitest';
+import { checks } from '../src/promises.ts';
+import { runCheck } from '../src/run-check.ts';
 import { objectMedia, objectProbe } from './probes/object-probe.ts';
 import { quorumMedia, quorumProbe } from './probes/quorum-probe.ts';
 import type { Replica } from './probes/replica.ts';

@@ -1,8 +1,8 @@
-import { checks, runCheck } from '@robustmq/conformance';
 import type { EngineDefinition } from '@robustmq/core';
 import engine from '@robustmq/engine-memory';
 import { expect, test } from 'vitest';
-import { timeoutOf } from '../src/run-check.ts';
+import { checks } from '../src/promises.ts';
+import { runCheck, timeoutOf } from '../src/run-check.ts';
 
 test('a check whose engine never opens fails instead of waiting for ever', async () => {
   const check = checks.find(({ id, subject }) => id === 'SHARD-001' && subject === 'log');

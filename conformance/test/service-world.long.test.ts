@@ -5,16 +5,17 @@ import {
   type EngineWorld,
   openServiceShardWorld,
   openServiceWorld,
-  runCheck,
   type ServiceNamespace,
 } from '@robustmq/conformance';
 import type { EngineContext, EngineDefinition } from '@robustmq/core';
-import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { batch } from '../src/batches.ts';
 import { open } from '../src/checks/segments.ts';
 import { checks } from '../src/promises.ts';
 import { pause } from '../src/resources.ts';
+import { runCheck } from '../src/run-check.ts';
 import http from './http-engine.ts';
 import { fileServer } from './remote-files.ts';
 

@@ -1,11 +1,11 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { checks } from '@robustmq/conformance';
 import type { ArchiveReader, ArchiveShelf, EngineDefinition, Meta } from '@robustmq/core';
 import memory from '@robustmq/engine-memory';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import directory from '../../core/test/archive/directory-engine.ts';
+import { checks } from '../src/promises.ts';
 import { runScorecard, type Scorecard } from '../src/scorecard.ts';
 import { openWorld, openWorldWith } from '../src/world.ts';
 

@@ -2,7 +2,7 @@ import { mkdtemp, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { nodeFileSystem } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { sparseFileSystem } from '../src/scale/sparse-files.ts';
 import { createSyncFileSystem } from '../src/scale/sparse-sync.ts';

@@ -1,17 +1,12 @@
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import {
-  type Facts,
-  openServiceWorld,
-  runCheck,
-  type ServiceControl,
-  type ServiceNamespace,
-} from '@robustmq/conformance';
+import { type Facts, openServiceWorld, type ServiceControl, type ServiceNamespace } from '@robustmq/conformance';
 import type { EngineDefinition } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
 import { serviceControlFor } from '../src/cli/restart-service.ts';
 import { checks } from '../src/promises.ts';
+import { runCheck } from '../src/run-check.ts';
 import http from './http-engine.ts';
 import { fileServer } from './remote-files.ts';
 

@@ -1,7 +1,8 @@
-import { openWorld, runScorecard, settingsOf } from '@robustmq/conformance';
+import { openWorld, settingsOf } from '@robustmq/conformance';
 import { StorageError } from '@robustmq/core';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { brokenWriter, MEMORY_ENGINE } from '../mutants/mutant.ts';
+import { runScorecard } from '../src/scorecard.ts';
 
 /** Removes the test runner's `unhandledRejection` listeners, to match the command line. */
 function removeRunnerListeners(): void {

@@ -128,28 +128,21 @@ export interface Listener {
 }
 
 export type {
-  /** @deprecated */
   BridgeInfo,
   ConnectedClient,
   ConnectedClients,
-  /** @deprecated */
   SessionDetails,
   SessionInfo,
   SessionQuery,
   Subscriptions,
 } from './broker/clients.ts';
 export type { ConsumerGroup, ConsumerGroupDetails, ConsumerGroups, GroupPosition } from './broker/groups.ts';
-export type { HttpAnswer, HttpRequest, HttpResponse, HttpRoute } from './broker/http.ts';
+export type { HttpRequest, HttpResponse, HttpRoute } from './broker/http.ts';
 export type { CallOptions, MetaQuorum, MetaQuorumMember, Nodes } from './broker/nodes.ts';
 export type {
-  /** @deprecated */
   RetainedBranch,
-  /** @deprecated */
   RetainedInfo,
-  /** @deprecated */
   RetainedLevel,
-  /** @deprecated */
   RetainedQuery,
-  /** @deprecated */
   RetainedStore,
 } from './broker/retained.ts';

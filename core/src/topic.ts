@@ -1,5 +1,7 @@
 /** A topic is a name and settings for one or more shards. */
 
+import type { Promoted, TopicMirror } from './broker/mirrored.ts';
+
 export interface Topic {
   /** Letters, digits, `.`, `_`, `-`; 1 to 249 characters; not `.` or `..`. */
   readonly name: string;
@@ -23,6 +25,10 @@ export interface Topic {
    * (`kafka.min.insync.replicas`). Only those that start with `robust.` have an effect.
    */
   readonly annotations?: Readonly<Record<string, string>>;
+  /** Set while the topic is a read-only copy of a topic in another cluster. */
+  readonly mirror?: TopicMirror;
+  /** Set if the topic was a mirror. */
+  readonly promoted?: Promoted;
 }
 
 /** A topic's name with each `.` replaced by `_`, as in Kafka's metric names. */

@@ -1,4 +1,4 @@
-import type { VirtualClock } from '@robustmq/core/testing';
+import type { VirtualClock } from '@robustmq/core/internal/testing';
 
 /** Advances the clock in steps of `stepMs` until `work` settles, and returns its result. */
 export async function advanceUntil<T>(clock: VirtualClock, work: Promise<T>, stepMs: number): Promise<T> {

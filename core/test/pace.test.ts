@@ -1,6 +1,8 @@
-import { type Codec, compact, encodeBatch, mapKeys, patchOffsetAndEpoch } from '@robustmq/core';
+import { type Codec, encodeBatch, patchOffsetAndEpoch } from '@robustmq/core';
 import { describe, expect, it } from 'vitest';
 import { Pace } from '../src/runtime/async/pace.ts';
+import { compact } from '../src/shard/compaction/compact.ts';
+import { mapKeys } from '../src/shard/compaction/map-keys.ts';
 import { turnsDuring } from './turns.ts';
 
 const BATCHES = 20;

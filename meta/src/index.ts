@@ -9,8 +9,6 @@ export { type LevelMeta, type LevelMetaOptions, type MetaHealth, openLevelMeta }
 export type { MemberStatus } from './raft/member-status.ts';
 export {
   type Bootstrap,
-  /** @deprecated Use `Bootstrap`. */
-  type Bootstrap as Beginning,
   isRaftMember,
   type MetaMember,
   openRaftMeta,

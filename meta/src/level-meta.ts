@@ -8,10 +8,8 @@
 
 import {
   type Clock,
-  checkMutation,
   isStorageError,
   type Logger,
-  META_LIMITS,
   type Meta,
   type MetaCommitResult,
   type MetaEntry,
@@ -24,15 +22,17 @@ import {
 } from '@robustmq/core';
 import {
   applyMeta,
-  Backoff,
+  checkMutation,
   emptyMetaState,
   keysOfMutation,
+  META_LIMITS,
   MetaClientSession,
   type MetaLogEntry,
   type MetaOutcome,
   settleMeta,
   WatchHub,
-} from '@robustmq/core/internal';
+} from '@robustmq/core/internal/meta';
+import { Backoff } from '@robustmq/core/internal/runtime';
 import { Level } from 'level';
 import { causeOf, isDamage, openError } from './level-errors.ts';
 import { type Database, LevelRows } from './level-rows.ts';

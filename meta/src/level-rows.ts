@@ -8,8 +8,9 @@
  * LevelDB treats a damaged block as the end of its log, which would otherwise lose data silently.
  */
 
-import { META_LIMITS, type Meta, type MetaEntry, StorageError } from '@robustmq/core';
-import { LevelWrites, type LevelWritesOptions, type MetaCommit } from '@robustmq/core/internal';
+import { type Meta, type MetaEntry, StorageError } from '@robustmq/core';
+import { META_LIMITS, type MetaCommit } from '@robustmq/core/internal/meta';
+import { LevelWrites, type LevelWritesOptions } from '@robustmq/core/internal/runtime';
 import type { Level } from 'level';
 import { corrupt, readError } from './level-errors.ts';
 import { probeWrites } from './probe.ts';

@@ -1,6 +1,6 @@
 import { unlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { openFile } from '@robustmq/core/internal';
+import { openFile } from '@robustmq/core/internal/runtime';
 
 /** The most that LevelDB may write when it opens: its log converted to a table, and a manifest. */
 const PROBE_BYTES: number = 8 * 1024 * 1024;

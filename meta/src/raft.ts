@@ -1,6 +1,7 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { hasRole, type Random, RobustError } from '@robustmq/core';
+import { type Random, RobustError } from '@robustmq/core';
+import { hasRole } from '@robustmq/core/internal/broker';
 import type { LevelMeta } from './level-meta.ts';
 import type { MetaMember } from './meta-member.ts';
 import type { FormerClusterOptions } from './raft/former-cluster.ts';

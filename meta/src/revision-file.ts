@@ -1,6 +1,6 @@
 import type { FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
-import { openFile } from '@robustmq/core/internal';
+import { openFile } from '@robustmq/core/internal/runtime';
 import { SEAL_BYTES, seal, unseal } from './sealed-row.ts';
 
 /** The newest revision, in a file beside the database. Overwritten in place without a sync after each commit. */

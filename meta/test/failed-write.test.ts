@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, rm, rmdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isStorageError, type MetaEvent } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { openLevelMeta } from '@robustmq/meta';
 import { afterEach, describe, expect, it } from 'vitest';
 import { FaultyLevel } from './faulty-level.ts';

@@ -1,7 +1,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type FileSystem, type MetaCommit, nodeFileSystem } from '@robustmq/core';
+import { type FileSystem, nodeFileSystem } from '@robustmq/core';
+import type { MetaCommit } from '@robustmq/core/internal/meta';
 import { Level } from 'level';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Database, LevelRows } from '../src/level-rows.ts';

@@ -1,4 +1,4 @@
-import { META_LIMITS } from '@robustmq/core';
+import { META_LIMITS } from '@robustmq/core/internal/meta';
 import { describe, expect, it } from 'vitest';
 
 /**

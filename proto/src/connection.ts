@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Clock, Counter, Timer } from '@robustmq/core';
-import { MIN_POOLED_BYTES, readDirectly } from '@robustmq/core/internal';
+import { MIN_POOLED_BYTES, readDirectly } from '@robustmq/core/internal/runtime';
 import {
   type Body,
   bytesOf,

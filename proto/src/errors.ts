@@ -1,12 +1,5 @@
-import {
-  isStorageError,
-  packError,
-  STORAGE_CODES,
-  type StorageCode,
-  StorageError,
-  type StorageErrorDetails,
-} from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { isStorageError, type StorageCode, StorageError, type StorageErrorDetails } from '@robustmq/core';
+import { errorMessage, packError, STORAGE_CODES } from '@robustmq/core/internal/runtime';
 
 /**
  * Serializes an error for another node. A non-storage error keeps only its message, since its type means nothing there.

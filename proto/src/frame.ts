@@ -9,7 +9,7 @@
  *    12  CRC          u32   CRC32C of the preceding 12 bytes
  *    16  body
  */
-import { crc32cSmall } from '@robustmq/core/crc32c';
+import { crc32cSmall } from '@robustmq/core/internal/batch';
 
 export const HEADER_BYTES = 16;
 /** Maximum body size of a received frame. */

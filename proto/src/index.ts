@@ -6,8 +6,6 @@ export {
   proofOf,
   VERSIONS,
   validateHello,
-  /** @deprecated Use `validateHello`. */
-  validateHello as objection,
   versionWith,
 } from './hello.ts';
 export { type Call, type Handler, NodeLinks, type NodeLinksOptions, type Receiver } from './node-links.ts';

@@ -11,7 +11,7 @@ import {
   StorageError,
   silentLogger,
 } from '@robustmq/core';
-import { bindError, registerPools } from '@robustmq/core/internal';
+import { bindError, registerPools } from '@robustmq/core/internal/runtime';
 import type { Address } from './address.ts';
 import { type Body, bytesOf } from './frame.ts';
 import type { Identity, PeerCheck } from './hello.ts';
@@ -215,11 +215,6 @@ export class NodeLinks implements Nodes {
   /** Why the last connection to a node failed, until there is a new one. */
   lastError(node: number): string | undefined {
     return this.#links.get(nameOf(node, 'main'))?.lastError;
-  }
-
-  /** @deprecated Use {@link lastError}. */
-  troubleWith(node: number): string | undefined {
-    return this.lastError(node);
   }
 
   serve(service: string, handler: Handler): () => void {

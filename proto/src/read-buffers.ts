@@ -1,4 +1,4 @@
-import { FramePool } from '@robustmq/core/internal';
+import { FramePool } from '@robustmq/core/internal/runtime';
 
 /** Each connection has one buffer of this size, and borrows larger ones while it receives a large message. */
 const OWN_BYTES = 64 * 1024;

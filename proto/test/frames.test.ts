@@ -1,4 +1,4 @@
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { encodeHeader, HEADER_BYTES, joined, KIND } from '../src/frame.ts';

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { connect, createServer, Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { StorageError } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { encodeHeader, KIND } from '../src/frame.ts';
 import { encodeHello, VERSIONS } from '../src/hello.ts';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
-import { peekAtOwner } from '@robustmq/core/internal';
-import { SeededRandom } from '@robustmq/core/testing';
+import { peekAtOwner } from '@robustmq/core/internal/cluster';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { RemotePeer, serveStorage } from '@robustmq/proto';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Nodes, openEngine } from '../../core/test/cluster/nodes.ts';

@@ -1,4 +1,4 @@
-import type { NodeInCluster } from '@robustmq/core';
+import type { NodeInCluster } from '@robustmq/core/internal/cluster';
 import { h } from 'preact';
 import { useRef } from 'preact/hooks';
 import { call, url } from './api.ts';

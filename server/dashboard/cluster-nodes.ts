@@ -1,4 +1,4 @@
-import type { NodeInCluster } from '@robustmq/core';
+import type { NodeInCluster } from '@robustmq/core/internal/cluster';
 import { h } from 'preact';
 import type { ClusterSummaryJson } from '../src/features/cluster/cluster-routes.ts';
 import { build, count, size } from './format.ts';

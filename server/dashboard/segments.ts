@@ -1,6 +1,6 @@
 /** Shows where a topic's segments are stored, and moves them to another engine. */
 import type { SegmentInfo } from '@robustmq/core';
-import type { DescribedSegment } from '@robustmq/core/internal';
+import type { DescribedSegment } from '@robustmq/core/internal/shard';
 import { h } from 'preact';
 import { useState } from 'preact/hooks';
 import type { EngineJson } from '../src/features/cost/usage-routes.ts';

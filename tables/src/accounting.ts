@@ -1,5 +1,7 @@
 /** Each offset below a table's positions is a row, or is counted under one reason. */
-import { lagFrom, type Topic } from '@robustmq/core';
+
+import type { Topic } from '@robustmq/core';
+import { lagFrom } from '@robustmq/core/internal/broker';
 import type { LogEnds } from './backlog.ts';
 import type { ShardRanges, SkipCounts, TableHead, TableRow } from './table-row.ts';
 import type { SkippedOffsets } from './tables.ts';

@@ -1,16 +1,15 @@
 import {
   type Clock,
   forEachBatch,
-  isControl,
-  isTransactional,
-  lagFrom,
-  Pace,
   type ShardOffsets,
   type StorageAdapter,
   StorageError,
   type Topic,
 } from '@robustmq/core';
-import { endingOf, settlesWithin, withoutExpired } from '@robustmq/core/internal';
+import { endingOf, isControl, isTransactional } from '@robustmq/core/internal/batch';
+import { lagFrom } from '@robustmq/core/internal/broker';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
+import { withoutExpired } from '@robustmq/core/internal/shard';
 import type { TableHead } from './table-row.ts';
 
 /** The offsets of a topic's shards at one time. */

@@ -1,6 +1,8 @@
 /** Lets tables catch up before their node stops. */
-import { type Shard, sleep, type Topic } from '@robustmq/core';
-import { AppendFences, NO_TABLE, servicesOf, settlesWithin, tableSettingsOf } from '@robustmq/core/internal';
+import type { Shard, Topic } from '@robustmq/core';
+import { servicesOf, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
+import { NO_TABLE, tableSettingsOf } from '@robustmq/core/internal/settings';
+import { AppendFences } from '@robustmq/core/internal/shard';
 import { readLogEnds } from './backlog.ts';
 import type { TableContext } from './context.ts';
 import { lagOf } from './last-copy.ts';

@@ -1,4 +1,4 @@
-import { splitBySize } from '@robustmq/core/internal';
+import { splitBySize } from '@robustmq/core/internal/runtime';
 import { MAX_SORTED_DAYS, SORT_PARTITIONS, type SplitResult } from './data-file.ts';
 import { type Draft, sumOf } from './draft.ts';
 import { mapRequests } from './folder.ts';

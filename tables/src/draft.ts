@@ -1,5 +1,5 @@
-import { deletionTime } from '@robustmq/core';
-import { TABLE_SNAPSHOTS_IN_ROW } from '@robustmq/core/internal';
+import { deletionTime } from '@robustmq/core/internal/runtime';
+import { TABLE_SNAPSHOTS_IN_ROW } from '@robustmq/core/internal/settings';
 import type { TableContext } from './context.ts';
 import type { EncodedFile } from './data-file.ts';
 import { dayName } from './days.ts';

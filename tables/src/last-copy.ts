@@ -1,6 +1,7 @@
 /** Lets a table catch up before its topic is deleted. */
-import { StorageError, sleep, type Topic } from '@robustmq/core';
-import { errorMessage, tableSettingsOf } from '@robustmq/core/internal';
+import { StorageError, type Topic } from '@robustmq/core';
+import { errorMessage, sleep } from '@robustmq/core/internal/runtime';
+import { tableSettingsOf } from '@robustmq/core/internal/settings';
 import { withOldGaps, withRestMissed } from './accounting.ts';
 import { hasBlockedRecords, type LogEnds, readLogEnds, totalLag } from './backlog.ts';
 import type { TableContext } from './context.ts';

@@ -1,14 +1,8 @@
-import { readSkippingTrimmed } from '@robustmq/broker-common/internal';
-import {
-  forEachBatch,
-  isControl,
-  isVisibleToReaders,
-  nextOffset,
-  Pace,
-  StorageError,
-  type Topic,
-} from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { readSkippingTrimmed } from '@robustmq/broker-common/internal/log';
+import { forEachBatch, nextOffset, StorageError, type Topic } from '@robustmq/core';
+import { isControl } from '@robustmq/core/internal/batch';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
+import { isVisibleToReaders } from '@robustmq/core/internal/shard';
 import { addSkipped, skippedByRestores, withOldGaps } from './accounting.ts';
 import { type LogEnds, lostBetween, readLogEnds } from './backlog.ts';
 import { type BatchSpan, ChunkTally } from './chunk-tally.ts';

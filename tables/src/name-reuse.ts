@@ -1,5 +1,4 @@
-import { sleep } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import type { TableContext } from './context.ts';
 import { OpenTable } from './open-table.ts';
 import { keyOf, type TableHead } from './table-row.ts';

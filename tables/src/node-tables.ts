@@ -1,15 +1,7 @@
-import { tableSubjectOf } from '@robustmq/broker-common/internal';
+import { tableSubjectOf } from '@robustmq/broker-common/internal/schemas';
 import { isStorageError, type Meta, type Metrics, type Nodes } from '@robustmq/core';
-import {
-  Holds,
-  NO_TABLE,
-  registerPools,
-  servicesOf,
-  settlesWithin,
-  TABLE_CHUNKS_AT_ONCE,
-  TABLE_HOLD,
-  tableSettingsOf,
-} from '@robustmq/core/internal';
+import { registerPools, servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
+import { Holds, NO_TABLE, TABLE_CHUNKS_AT_ONCE, TABLE_HOLD, tableSettingsOf } from '@robustmq/core/internal/settings';
 import { accountOf, rowsNotInLog, withRestMissed } from './accounting.ts';
 import { type LogEnds, lagsOf, readLogEnds, totalLag } from './backlog.ts';
 import { type TableContext, tableCounters } from './context.ts';

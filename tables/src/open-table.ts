@@ -1,5 +1,5 @@
-import { deletionTime, StorageError, type Topic } from '@robustmq/core';
-import { isOverwriteRefusal } from '@robustmq/core/internal';
+import { StorageError, type Topic } from '@robustmq/core';
+import { deletionTime, isOverwriteRefusal } from '@robustmq/core/internal/runtime';
 import type { TableContext } from './context.ts';
 import { dayOf } from './days.ts';
 import { Draft } from './draft.ts';

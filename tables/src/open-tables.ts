@@ -1,6 +1,6 @@
-import type { Schemas } from '@robustmq/broker-common';
+import type { Schemas } from '@robustmq/broker-common/internal/schemas';
 import type { Clock, Logger, Meta, Metrics, Nodes, Random, StorageAdapter } from '@robustmq/core';
-import { TABLES_DEFAULTS, tableChunkBytes } from '@robustmq/core/internal';
+import { TABLES_DEFAULTS, tableChunkBytes } from '@robustmq/core/internal/settings';
 import { NodeTables } from './node-tables.ts';
 import { ParquetEncoder } from './parquet/encoder.ts';
 import type { TableStores } from './store.ts';

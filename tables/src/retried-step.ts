@@ -1,5 +1,5 @@
-import { isStorageError, messageWithHint, RobustError } from '@robustmq/core';
-import { Backoff, errorMessage } from '@robustmq/core/internal';
+import { isStorageError, RobustError } from '@robustmq/core';
+import { Backoff, errorMessage, messageWithHint } from '@robustmq/core/internal/runtime';
 import type { TableContext } from './context.ts';
 import { Interruption } from './folder.ts';
 

@@ -1,5 +1,5 @@
-import { Semaphore } from '@robustmq/broker-common/internal';
-import { TABLE_CHUNKS_AT_ONCE } from '@robustmq/core/internal';
+import { Semaphore } from '@robustmq/core/internal/runtime';
+import { TABLE_CHUNKS_AT_ONCE } from '@robustmq/core/internal/settings';
 
 type Work = 'round' | 'retry' | 'chunk' | 'sweep';
 

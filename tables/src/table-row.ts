@@ -1,5 +1,5 @@
 /** A table's row in Meta. It is the only source of truth: the files and the positions change in one guarded commit. */
-import { type RowCodec, rowCodec } from '@robustmq/core';
+import { type RowCodec, rowCodec } from '@robustmq/core/internal/meta';
 import type { Bounds } from './data-file.ts';
 import type { TableColumns } from './schema.ts';
 import type { SkippedOffsets } from './tables.ts';

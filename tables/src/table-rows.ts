@@ -1,5 +1,6 @@
-import { type FollowedRow, FollowedRows, type FollowedRowsOptions, isStorageError, StorageError } from '@robustmq/core';
-import { TABLE_ROWS } from '@robustmq/core/internal';
+import { isStorageError, StorageError } from '@robustmq/core';
+import { type FollowedRow, FollowedRows, type FollowedRowsOptions } from '@robustmq/core/internal/meta';
+import { TABLE_ROWS } from '@robustmq/core/internal/settings';
 import { HeadIndex } from './head-index.ts';
 import { headOf, keyOf, type TableHead, type TableRow, tableCodec } from './table-row.ts';
 

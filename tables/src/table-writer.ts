@@ -1,5 +1,6 @@
-import { deletionTime, isStorageError, type Topic } from '@robustmq/core';
-import type { TableSettings } from '@robustmq/core/internal';
+import { isStorageError, type Topic } from '@robustmq/core';
+import { deletionTime } from '@robustmq/core/internal/runtime';
+import type { TableSettings } from '@robustmq/core/internal/settings';
 import { withExpired } from './accounting.ts';
 import { isBehind, type LogEnds, readLogEnds, totalLag } from './backlog.ts';
 import type { TableContext } from './context.ts';

@@ -1,6 +1,9 @@
-import { otherNodeIds, valueService } from '@robustmq/broker-common/internal';
-import { isStorageError, type Nodes, sleep, type Topic } from '@robustmq/core';
-import { AppendFences, type Service, servicesOf } from '@robustmq/core/internal';
+import { otherNodeIds } from '@robustmq/broker-common/internal/net';
+import { valueService } from '@robustmq/broker-common/internal/state';
+import { isStorageError, type Nodes, type Topic } from '@robustmq/core';
+import type { Service } from '@robustmq/core/internal/cluster';
+import { servicesOf, sleep } from '@robustmq/core/internal/runtime';
+import { AppendFences } from '@robustmq/core/internal/shard';
 import type { TableContext } from './context.ts';
 
 const LEASE_MS = 15_000;

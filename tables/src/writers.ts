@@ -1,6 +1,8 @@
-import { followTopics } from '@robustmq/broker-common/internal';
-import { hasRole, Pace, type StorageAdapter, type TopicEvent } from '@robustmq/core';
-import { Loop, tableSettingsOf } from '@robustmq/core/internal';
+import { followTopics } from '@robustmq/broker-common/internal/topics';
+import type { StorageAdapter, TopicEvent } from '@robustmq/core';
+import { hasRole } from '@robustmq/core/internal/broker';
+import { Loop, Pace } from '@robustmq/core/internal/runtime';
+import { tableSettingsOf } from '@robustmq/core/internal/settings';
 import type { TableContext } from './context.ts';
 import { keyOf, type TableHead } from './table-row.ts';
 import { type TableSource, TableWriter } from './table-writer.ts';

@@ -1,4 +1,5 @@
-import { Readers, servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import { expect, test } from 'vitest';
 import { ChunkTally } from '../src/chunk-tally.ts';
 import { DAY_MS } from '../src/days.ts';

@@ -1,4 +1,5 @@
-import { StorageError, sleep } from '@robustmq/core';
+import { StorageError } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { expect, test } from 'vitest';
 import { DAY_MS } from '../src/days.ts';
 import { countsOf, GRACE_MS, jsonEncoder, openWorld } from './world.ts';

@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { TABLE_CHUNKS_AT_ONCE } from '@robustmq/core/internal';
+import { TABLE_CHUNKS_AT_ONCE } from '@robustmq/core/internal/settings';
 import { expect, test, vi } from 'vitest';
 import { Slots } from '../src/slots.ts';
 import { GRACE_MS, jsonEncoder, openWorld } from './world.ts';

@@ -1,4 +1,5 @@
-import { StorageError, silentLogger, sleep } from '@robustmq/core';
+import { StorageError, silentLogger } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { expect, test, vi } from 'vitest';
 import { countsOf, jsonEncoder, openWorld } from './world.ts';
 

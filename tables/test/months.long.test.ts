@@ -1,5 +1,5 @@
-import { TABLES_DEFAULTS } from '@robustmq/core/internal';
-import { VirtualClock } from '@robustmq/core/testing';
+import { TABLES_DEFAULTS } from '@robustmq/core/internal/settings';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { openWorld } from './world.ts';
 

@@ -1,6 +1,6 @@
 import { StorageError } from '@robustmq/core';
+import { TABLE_ROWS } from '@robustmq/core/internal/settings';
 import { expect, test } from 'vitest';
-import { TABLE_ROWS } from '../../core/src/internal.ts';
 import { GRACE_MS, openWorld } from './world.ts';
 
 async function withWriteOnceStore() {

@@ -1,7 +1,8 @@
 /**
  * test/clients/tables/readers/upgraded.test.ts repairs the tables of real releases, and checks them with real readers.
  */
-import { StorageError, sleep } from '@robustmq/core';
+import { StorageError } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import avro from 'avsc';
 import { expect, test } from 'vitest';
 import { writeLegacyTables } from './legacy-tables.ts';

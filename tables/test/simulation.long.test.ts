@@ -1,4 +1,5 @@
-import { StorageError, sleep } from '@robustmq/core';
+import { StorageError } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { expect, test } from 'vitest';
 import { cases, seed } from '../../test/support/seeds.ts';
 import { accountOf } from '../src/accounting.ts';

@@ -1,6 +1,7 @@
 /** Tables on real storage, with a virtual clock, stores in memory, and JSON in place of Parquet. */
 import { decodeRecords, encodeBatch, noopMetrics, silentLogger } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { onTestFinished } from 'vitest';
 import { openInstanceOf, openNode } from '../../core/test/storage/harness.ts';

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
 import { ClusterNodes } from '../support/cluster-nodes.ts';

@@ -3,11 +3,12 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
-import { CORE_SCHEMA, loadConfig } from '@robustmq/core/config';
-import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, startNode } from '@robustmq/server';
+import { CORE_SCHEMA, loadConfig } from '@robustmq/core/internal/config';
+import { startNode } from '@robustmq/server';
 import { describe, expect, test } from 'vitest';
 import { benchmarkPages } from '../../bench/docs/pages.ts';
 import { allErrors } from '../../server/src/features/registry.ts';
+import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../../server/src/node/plugins.ts';
 import { codesInSource, filesBelow, metricNamesInSource, metricsInSource, pages, ROOT } from '../../tools/docs/docs.ts';
 import { headingsOf } from '../support/headings.ts';
 

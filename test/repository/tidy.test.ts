@@ -161,7 +161,7 @@ describe('package dependencies point one way: server -> brokers -> core <- engin
     if (folder === 'core' || folder === 'meta/raft-core') return /^$/;
     if (folder === 'meta') return /^(core(\/|$)|raft-core$|proto$)/;
     // the object store engines share one base package, and the local disk engines share another
-    if (/^engines\/(s3|azure|hdfs)$/.test(folder)) return /^(core(\/|$)|engine-objects$)/;
+    if (/^engines\/(s3|azure|hdfs)$/.test(folder)) return /^(core(\/|$)|engine-objects(\/internal)?$)/;
     if (folder === 'engines/local-file' || folder === 'engines/journal') return /^(core(\/|$)|engine-segment-store$)/;
     if (folder === 'brokers/common' || folder === 'proto' || folder === 'conformance' || folder.startsWith('engines/'))
       return /^core(\/|$)/;
@@ -208,7 +208,7 @@ test('a folder of brokers/common imports only from the layers that its README pu
   const isAllowed = (from: string, to: string): boolean =>
     from === to || (layers.get(from) ?? Number.NaN) > (layers.get(to) ?? Number.NaN);
   const wrong = sourceFiles
-    .filter(({ path }) => /^brokers\/common\/src\/(?!index\.ts|internal[./])/.test(path))
+    .filter(({ path }) => /^brokers\/common\/src\/(?!index\.ts|internal\/)/.test(path))
     .flatMap((file) =>
       importsOf(file)
         .filter((target) => !isAllowed(folderOf(file.path), folderOf(target)))
@@ -240,12 +240,12 @@ describe('core', () => {
 
   test('imports only downwards', () => {
     // a loose file is part of the folder that it belongs to, and the rest are above all folders
-    const HOMES = { 'shard.ts': 'broker', 'topic.ts': 'broker', 'adapter.ts': 'broker', 'crc32c.ts': 'runtime' };
+    const HOMES = { 'shard.ts': 'broker', 'topic.ts': 'broker', 'adapter.ts': 'broker' };
     const depthOf = (path) => {
       const [name] = partsOf(path);
       return listed.findIndex(({ folder }) => folder === (HOMES[name] ?? name.replace('.ts', '')));
     };
-    const isAbove = (path) => /^core\/src\/(index|internal)\.ts$/.test(path);
+    const isAbove = (path) => /^core\/src\/index\.ts$/.test(path);
     const upward = files
       .filter(({ path }) => !isAbove(path))
       .flatMap((file) =>

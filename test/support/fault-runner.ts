@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { ClusterNodes, type ClusterOptions, type NodePorts } from './cluster-nodes.ts';
 import { seed as defaultSeed } from './seeds.ts';
 import { until } from './wait.ts';

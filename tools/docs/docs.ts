@@ -2,19 +2,11 @@
 // `npm run docs` writes them, and test/repository/docs.node.test.ts checks that they are current.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { STORAGE_CODES } from '@robustmq/core';
-import {
-  CORE_SCHEMA,
-  formatUnit,
-  inferUnits,
-  loadBroker,
-  loadEngine,
-  TOPIC_SETTINGS,
-  type Unit,
-} from '@robustmq/core/config';
-import { isPathSchema } from '@robustmq/core/internal/config';
-import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '@robustmq/server';
+import { CORE_SCHEMA, inferUnits, isPathSchema, loadBroker, loadEngine } from '@robustmq/core/internal/config';
+import { formatUnit, STORAGE_CODES, type Unit } from '@robustmq/core/internal/runtime';
+import { TOPIC_SETTINGS } from '@robustmq/core/internal/settings';
 import { allErrors } from '../../server/src/features/registry.ts';
+import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../../server/src/node/plugins.ts';
 import { fillSections, type Page } from './generated-page.ts';
 import { suitesTable } from './suites.ts';
 

@@ -13,7 +13,7 @@ import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { allMutants, type FoundMutant } from '../../conformance/mutants/all.ts';
 import { describeMutants } from '../../conformance/mutants/describe.ts';
 import type { Scope, Verdict } from '../../conformance/mutants/run.ts';

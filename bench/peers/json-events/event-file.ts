@@ -1,5 +1,5 @@
 import { open } from 'node:fs/promises';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 
 /** Length of a line: a key, a tab, a JSON value and a newline. */
 export const EVENT_BYTES = 300;

@@ -1,4 +1,4 @@
-import { Condition } from '@robustmq/core/internal';
+import { Condition } from '@robustmq/core/internal/runtime';
 import type { Ports } from '../../../test/support/server-process.ts';
 
 export interface Message {

@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { ServerProcess } from '../../../test/support/server-process.ts';
 import { s3Proxy } from '../../../test/support/servers/s3-proxy.ts';
 import { startMinio } from '../../../test/support/servers/s3-server.ts';

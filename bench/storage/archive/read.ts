@@ -2,7 +2,8 @@ import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BATCH_HEADER_BYTES, decodeRecords, readHeader } from '@robustmq/core/batch';
+import { decodeRecords, readHeader } from '@robustmq/core';
+import { BATCH_HEADER_BYTES } from '@robustmq/core/internal/batch';
 import { KafkaWire } from '../../../test/support/kafka-wire.ts';
 import { sequenceOf } from './values.ts';
 

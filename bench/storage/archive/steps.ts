@@ -1,7 +1,7 @@
 import { existsSync, type FSWatcher, watch } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { SeededRandom } from '@robustmq/core/testing';
+import type { SeededRandom } from '@robustmq/core/internal/testing';
 import type { S3Moment } from '../../../test/support/servers/s3-proxy.ts';
 import type { S3Request } from '../../../test/support/servers/s3-request.ts';
 

@@ -4,7 +4,7 @@
  */
 import { parseArgs } from 'node:util';
 import { encodeBatch } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { Backup } from '../../../engines/objects/test/snapshots/backup.ts';
 import { YearCluster } from '../../../engines/objects/test/year/cluster.ts';
 import { DAY, HOUR, MINUTE } from '../../../engines/objects/test/year/skipping-clock.ts';

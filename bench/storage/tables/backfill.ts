@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { DAY_MS, dayOf } from '../../../tables/src/days.ts';
 import { eventBatch, FORMATS } from './events.ts';
 import { BenchNode } from './node.ts';

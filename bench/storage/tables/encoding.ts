@@ -1,8 +1,9 @@
 /** MB of uncompressed batches for each second of CPU time, summed over all threads. */
 import { zstdCompressSync } from 'node:zlib';
-import { Schemas } from '@robustmq/broker-common';
+import { Schemas } from '@robustmq/broker-common/internal/schemas';
 import { systemClock as clock, decodeRecords, noopMetrics, silentLogger } from '@robustmq/core';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { parquetWriteBuffer } from 'hyparquet-writer';
 import type { EncodeRequest } from '../../../tables/src/data-file.ts';
 import { ParquetEncoder } from '../../../tables/src/parquet/encoder.ts';

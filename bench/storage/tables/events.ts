@@ -1,6 +1,6 @@
 /** Sensor events with ten fields, in each format. */
 import { encodeBatch } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import avsc from 'avsc';
 import protobuf from 'protobufjs';
 

@@ -1,4 +1,5 @@
-import { Pace, systemClock } from '@robustmq/core';
+import { systemClock } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { Latencies } from '../../support/latencies.ts';
 import { paced } from '../../support/paced.ts';
 import { eventBatch, FORMATS } from './events.ts';

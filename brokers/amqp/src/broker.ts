@@ -1,18 +1,27 @@
 import type { Duplex } from 'node:stream';
-import { type ClientLog, DeadlineSweep, type OpenListener, openListeners, type Peer } from '@robustmq/broker-common';
-import { ConnectionGate, ConnectionSet, identify, TickBudget, watchIsolation } from '@robustmq/broker-common/internal';
+import { identify } from '@robustmq/broker-common/internal/access';
 import {
-  type Broker,
-  type BrokerContext,
-  type BrokerWarning,
-  type ConnectedClients,
-  type HttpRoute,
-  type Listener,
-  type Login,
-  Pace,
-  type QueueSource,
+  type ClientLog,
+  ConnectionGate,
+  ConnectionSet,
+  DeadlineSweep,
+  type OpenListener,
+  openListeners,
+  type Peer,
+  TickBudget,
+  watchIsolation,
+} from '@robustmq/broker-common/internal/net';
+import type {
+  Broker,
+  BrokerContext,
+  BrokerWarning,
+  ConnectedClients,
+  HttpRoute,
+  Listener,
+  Login,
+  QueueSource,
 } from '@robustmq/core';
-import { openShare, settlesWithin } from '@robustmq/core/internal';
+import { openShare, Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { VirtualHosts } from './model/port.ts';
 import { PendingConnection, type ProtocolVersion } from './pending-connection.ts';
 import type { AmqpServices, ClientConnection } from './services.ts';

@@ -1,9 +1,10 @@
 /** The broker for AMQP 0-9-1 and 1.0, built on a node's shards. */
 
 import { checkListeners } from '@robustmq/broker-common';
-import { AmqpPermissions, Bridge } from '@robustmq/broker-common/internal';
+import { AmqpPermissions } from '@robustmq/broker-common/internal/access';
+import { Bridge } from '@robustmq/broker-common/internal/mqtt';
 import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
-import { CORE_VERSION } from '@robustmq/core/internal';
+import { CORE_VERSION } from '@robustmq/core/internal/runtime';
 import { AmqpBroker } from './broker.ts';
 import { openManagement } from './management/routes.ts';
 import { openQueueStore } from './queue/store.ts';
@@ -11,7 +12,6 @@ import { type AmqpSettings, settingsSchema } from './settings.ts';
 import { ownerlessRoutes } from './topology/dead-letter-route.ts';
 import { openVirtualHosts } from './topology/virtual-hosts.ts';
 
-export { AmqpError } from './errors.ts';
 export type { AmqpSettings } from './settings.ts';
 
 const amqp: BrokerDefinition<AmqpSettings> = defineBroker<AmqpSettings>({

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import type { Deadline } from '@robustmq/broker-common';
+import type { Deadline } from '@robustmq/broker-common/internal/net';
 import type { AmqpServices, ClientConnection } from './services.ts';
 
 export type ProtocolVersion = '0-9-1' | '1.0';

@@ -1,16 +1,6 @@
-import type { DeadlineSweep } from '@robustmq/broker-common';
-import type { TickBudget } from '@robustmq/broker-common/internal';
-import type {
-  Clock,
-  ConnectedClient,
-  Counter,
-  Logger,
-  Login,
-  MemoryShare,
-  Principal,
-  QuotaMeter,
-  Random,
-} from '@robustmq/core';
+import type { DeadlineSweep, TickBudget } from '@robustmq/broker-common/internal/net';
+import type { Clock, ConnectedClient, Counter, Logger, Login, Principal, QuotaMeter, Random } from '@robustmq/core';
+import type { MemoryShare } from '@robustmq/core/internal/runtime';
 import type { ConnectionDetails } from './model/connection-details.ts';
 import type { VirtualHosts } from './model/port.ts';
 import type { AmqpSettings } from './settings.ts';

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
-import { type Broker, MemoryShare, noopMetrics, silentLogger, systemRandom } from '@robustmq/core';
+import { type Broker, noopMetrics, silentLogger, systemRandom } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
 import { MemoryMeta } from '@robustmq/core/testing';
 import amqplib from 'amqplib';
 import rhea from 'rhea';

@@ -1,4 +1,4 @@
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test, vi } from 'vitest';
 import { MemoryEntries } from '../src/topology/memory-entries.ts';
 

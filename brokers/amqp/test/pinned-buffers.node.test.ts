@@ -1,5 +1,5 @@
 import { noopMetrics } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { afterEach, expect, test, vi } from 'vitest';
 import { Delays } from '../src/topology/delays.ts';
 import { loadTable, saveTable } from '../src/topology/fields.ts';

@@ -1,5 +1,5 @@
-import { type Clock, isStorageError, RobustError, sleep } from '@robustmq/core';
-import { Backoff } from '@robustmq/core/internal';
+import { type Clock, isStorageError, RobustError } from '@robustmq/core';
+import { Backoff, sleep } from '@robustmq/core/internal/runtime';
 
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 5000;

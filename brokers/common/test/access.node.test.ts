@@ -1,10 +1,12 @@
 import { createHash, createHmac, pbkdf2Sync } from 'node:crypto';
+import { Access, RuleBook, ScramExchange } from '@robustmq/broker-common/internal/access';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
-import { ALL_INTERNAL_TOPICS } from '@robustmq/core/internal';
-import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
+import { ALL_INTERNAL_TOPICS } from '@robustmq/core/internal/broker';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { FailedLogins } from '../src/access/failed-logins.ts';
-import { Access, RuleBook, ScramExchange, scramKeys } from '../src/index.ts';
+import { scramKeys } from '../src/access/scram.ts';
 
 const everything = { effect: 'allow', user: 'alice', host: '*', operation: 'all', resource: 'topic', name: '*' };
 const rule = (fields) => ({ ...everything, ...fields });

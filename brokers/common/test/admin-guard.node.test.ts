@@ -1,8 +1,9 @@
+import { Access } from '@robustmq/broker-common/internal/access';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { AccessStore } from '../src/access/access-store.ts';
-import { Access, scramKeys } from '../src/index.ts';
+import { scramKeys } from '../src/access/scram.ts';
 
 const ADMIN = { role: 'admin', password: 'pencil' };
 const RULE = { effect: 'allow', user: 'app', host: '*', operation: 'read', resource: 'topic', name: 't' };

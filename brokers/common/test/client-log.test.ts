@@ -1,5 +1,5 @@
 import type { Logger } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ClientLog, LogLimit } from '../src/net/client-log.ts';
 

@@ -1,8 +1,10 @@
-import { MemoryShare, noopMetrics, type Shard, silentLogger } from '@robustmq/core';
+import { Publisher } from '@robustmq/broker-common/internal/log';
+import { Queues } from '@robustmq/broker-common/internal/queue';
+import { noopMetrics, type Shard, silentLogger } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { batch } from '../../../core/test/storage/harness.ts';
 import { FAULTS, SLOW_MS, TwoStores } from '../../../core/test/storage/two-stores.ts';
-import { Publisher, Queues } from '../src/index.ts';
 
 const SECOND = 1000;
 const KIB = 1024;

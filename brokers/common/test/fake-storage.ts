@@ -3,7 +3,6 @@ import {
   type AlterTopicOptions,
   type AppendResult,
   type CreateTopicOptions,
-  checkBatch,
   isStorageError,
   nextOffset,
   patchOffsetAndEpoch,
@@ -22,6 +21,7 @@ import {
   type TopicOverrides,
   type TopicSettings,
 } from '@robustmq/core';
+import { checkBatch } from '@robustmq/core/internal/batch';
 import type { TopicPolicy } from '../../../core/src/settings/policy.ts';
 
 import { mergeOverrides } from '../../../core/src/settings/settings.ts';

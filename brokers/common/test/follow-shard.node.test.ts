@@ -1,5 +1,5 @@
-import { Pace, StorageError, silentLogger, systemClock } from '@robustmq/core';
-import { Semaphore } from '@robustmq/core/internal';
+import { StorageError, silentLogger, systemClock } from '@robustmq/core';
+import { Pace, Semaphore } from '@robustmq/core/internal/runtime';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Nodes } from '../../../core/test/cluster/nodes.ts';
 import { batch, shardOf } from '../../../core/test/storage/harness.ts';

@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto';
+import { Access } from '@robustmq/broker-common/internal/access';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { Access, scramKeys } from '../src/index.ts';
+import { scramKeys } from '../src/access/scram.ts';
 
 async function openAccess(meta = new MemoryMeta(), clock = systemClock) {
   const settings = { anonymous: 'refused', external: 'none', rules: [] };

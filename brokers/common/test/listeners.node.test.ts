@@ -8,12 +8,12 @@ import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { fileURLToPath } from 'node:url';
+import { openListeners } from '@robustmq/broker-common/internal/net';
 import { noopMetrics, silentLogger } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { freePort } from '../../../test/support/free-port.ts';
-import { openListeners } from '../src/index.ts';
 
 const pem = (name) => fileURLToPath(new URL(`../../../test/support/certificates/${name}.pem`, import.meta.url));
 const tls = { certificate: pem('server'), key: pem('server-key') };

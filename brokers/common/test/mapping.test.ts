@@ -1,20 +1,18 @@
 import { createRequire } from 'node:module';
-import { NO_MQTT_NAME } from '@robustmq/core/internal';
-import * as fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
-import { cases } from '../../../test/support/seeds.ts';
 import {
-  filterMatches,
   fromHeaders,
   fromRecord,
   type MessageProperties,
-  murmur2,
   type QoS,
-  shardOf,
   TopicMapping,
   toHeaders,
   toRecord,
-} from '../src/index.ts';
+} from '@robustmq/broker-common/internal/mqtt';
+import { filterMatches, murmur2, shardOf } from '@robustmq/broker-common/internal/topics';
+import { NO_MQTT_NAME } from '@robustmq/core/internal/archive';
+import * as fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { cases } from '../../../test/support/seeds.ts';
 
 const rules = [
   { match: 'sensors/#', topic: 'sensors' },

@@ -1,15 +1,15 @@
-import * as fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
-import { cases } from '../../../test/support/seeds.ts';
+import { SubscriptionTrie } from '@robustmq/broker-common/internal/mqtt';
 import {
   filterCovers,
   filterMatches,
   filtersMeet,
-  MAX_LEVELS,
-  SubscriptionTrie,
   topicFilterProblem,
   topicNameProblem,
-} from '../src/index.ts';
+} from '@robustmq/broker-common/internal/topics';
+import * as fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { cases } from '../../../test/support/seeds.ts';
+import { MAX_LEVELS } from '../src/topics/mqtt-names.ts';
 
 const level = fc.constantFrom('', 'a', 'b', 'ab', '$SYS', 'ü');
 const name = fc

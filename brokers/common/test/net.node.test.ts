@@ -2,10 +2,9 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { PassThrough, Writable } from 'node:stream';
-import { VirtualClock } from '@robustmq/core/testing';
+import { CorkedWriter, type Deadline, DeadlineSweep, TickBudget } from '@robustmq/broker-common/internal/net';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { CorkedWriter, type Deadline, DeadlineSweep } from '../src/index.ts';
-import { TickBudget } from '../src/internal.ts';
 import { HandshakeScheduler } from '../src/net/handshake-scheduler.ts';
 import { TcpListener } from '../src/net/tcp-listener.ts';
 

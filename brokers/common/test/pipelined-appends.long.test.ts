@@ -1,13 +1,14 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { decodeRecords, MemoryShare, noopMetrics, StorageError, sleep } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { Publisher } from '@robustmq/broker-common/internal/log';
+import { decodeRecords, noopMetrics, StorageError } from '@robustmq/core';
+import { MemoryShare, sleep } from '@robustmq/core/internal/runtime';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, it, onTestFinished } from 'vitest';
 import { Nodes, openEngine } from '../../../core/test/cluster/nodes.ts';
 import { durableMemoryEngine } from '../../../core/test/storage/durable-memory-engine.ts';
 import { batch, readAll } from '../../../core/test/storage/harness.ts';
 import { cases } from '../../../test/support/seeds.ts';
-import { Publisher } from '../src/index.ts';
 import { idempotentAppends } from '../src/log/idempotent-appends.ts';
 
 const UPLOAD_MS = 250;

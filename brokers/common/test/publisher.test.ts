@@ -1,7 +1,8 @@
-import { decodeRecords, MemoryShare, noopMetrics, StorageError } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { Publisher, type PublishSink } from '@robustmq/broker-common/internal/log';
+import { decodeRecords, noopMetrics, StorageError } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, test } from 'vitest';
-import { Publisher, type PublishSink } from '../src/index.ts';
 import { type FakeShard, FakeStorage } from './fake-storage.ts';
 
 interface Setup {

@@ -1,11 +1,12 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { openListeners } from '@robustmq/broker-common/internal/net';
 import { noopMetrics, silentLogger } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { pem } from '../../../test/clients/quic/quic-client.ts';
 import { TLS } from '../../../test/support/dial.ts';
-import { checkListeners, openListeners } from '../src/index.ts';
+import { checkListeners } from '../src/index.ts';
 import { LogLimit } from '../src/net/client-log.ts';
 import { loadQuicLibrary, QUIC_PACKAGE, QUIC_VERSION } from '../src/net/quic/library.ts';
 import { QuicListener } from '../src/net/quic/listener.ts';

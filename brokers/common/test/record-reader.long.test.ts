@@ -1,4 +1,5 @@
-import { encodeBatch, Pace, silentLogger, systemClock } from '@robustmq/core';
+import { encodeBatch, silentLogger, systemClock } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { expect, test } from 'vitest';
 import { openBatch, RecordReader } from '../src/log/records-in.ts';
 

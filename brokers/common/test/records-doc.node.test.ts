@@ -1,8 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import {
+  fromRecord,
+  type Message,
+  type MessageProperties,
+  TopicMapping,
+  toRecord,
+} from '@robustmq/broker-common/internal/mqtt';
 import { decodeRecords, encodeBatch, type RecordToWrite } from '@robustmq/core';
 import { describe, expect, test } from 'vitest';
-import { fromRecord, type Message, type MessageProperties, TopicMapping, toRecord } from '../src/index.ts';
 
 const page = readFileSync(join(import.meta.dirname, '../../../docs/reference/protocols/records.md'), 'utf8');
 const edgeCases = readFileSync(join(import.meta.dirname, 'records-examples.md'), 'utf8');

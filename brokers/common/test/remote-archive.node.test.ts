@@ -1,10 +1,10 @@
+import { Queues } from '@robustmq/broker-common/internal/queue';
 import { noopMetrics, silentLogger, systemClock } from '@robustmq/core';
 import { expect, it, onTestFinished } from 'vitest';
 import { Nodes, openEngine } from '../../../core/test/cluster/nodes.ts';
 import { durableMemoryEngine } from '../../../core/test/storage/durable-memory-engine.ts';
 import { batch } from '../../../core/test/storage/harness.ts';
 import { TwoStores } from '../../../core/test/storage/two-stores.ts';
-import { Queues } from '../src/index.ts';
 
 const eventually = (query) => expect.poll(query, { timeout: 20_000 });
 

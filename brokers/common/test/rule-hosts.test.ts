@@ -1,5 +1,5 @@
+import { checkRule, RuleBook } from '@robustmq/broker-common/internal/access';
 import { expect, test } from 'vitest';
-import { checkRule, RuleBook } from '../src/index.ts';
 
 const rule = (more) => ({
   effect: 'deny',

@@ -1,16 +1,17 @@
 import type { Socket } from 'node:net';
-import { ANONYMOUS, ClientLog, LogLimit, openListeners, type Peer } from '@robustmq/broker-common';
-import { ConnectionSet, loginFrom, watchIsolation } from '@robustmq/broker-common/internal';
 import {
-  type Broker,
-  type BrokerContext,
-  type ConnectedClient,
-  MemoryShare,
-  Pace,
-  type Principal,
-  type Timer,
-} from '@robustmq/core';
-import { FramePool, registerPools, ValidationThread } from '@robustmq/core/internal';
+  ClientLog,
+  ConnectionSet,
+  LogLimit,
+  loginFrom,
+  openListeners,
+  type Peer,
+  watchIsolation,
+} from '@robustmq/broker-common/internal/net';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
+import type { Broker, BrokerContext, ConnectedClient, Principal, Timer } from '@robustmq/core';
+import { ValidationThread } from '@robustmq/core/internal/batch';
+import { FramePool, MemoryShare, Pace, registerPools } from '@robustmq/core/internal/runtime';
 import { Identity } from './access/identity.ts';
 import { apis } from './api/registry.ts';
 import { Connection, type ConnectionServices } from './connection.ts';

@@ -1,7 +1,7 @@
-import type { ClientLog } from '@robustmq/broker-common';
-import { TimeBudget } from '@robustmq/broker-common/internal';
+import { type ClientLog, TimeBudget } from '@robustmq/broker-common/internal/net';
 import { describeError, RobustError, type Timer } from '@robustmq/core';
-import { LinkedQueue, type Receiver, SlowAppendTimer } from '@robustmq/core/internal';
+import { SlowAppendTimer } from '@robustmq/core/internal/broker';
+import { LinkedQueue, type Receiver } from '@robustmq/core/internal/runtime';
 import type { Identity } from './access/identity.ts';
 import type { ApiRegistry } from './api/registry.ts';
 import { KafkaProtocolError, malformed } from './errors.ts';

@@ -1,5 +1,5 @@
-import { otherProtocolHint } from '@robustmq/broker-common';
-import { type FramePool, MIN_POOLED_BYTES } from '@robustmq/core/internal';
+import { otherProtocolHint } from '@robustmq/broker-common/internal/net';
+import { type FramePool, MIN_POOLED_BYTES } from '@robustmq/core/internal/runtime';
 import { KafkaProtocolError } from './errors.ts';
 
 /** The API key, API version and correlation id that follow the size in every request. */

@@ -2,13 +2,11 @@
 
 import { checkListeners } from '@robustmq/broker-common';
 import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
-import { CORE_VERSION } from '@robustmq/core/internal';
+import { CORE_VERSION } from '@robustmq/core/internal/runtime';
 import { openKafkaBroker } from './broker.ts';
 import { type KafkaSettings, settingsSchema } from './settings.ts';
 
-export { KAFKA_CODES, type KafkaCode, KafkaProtocolError } from './errors.ts';
-export { DEFAULT_SETTINGS, type KafkaSettings, settingsSchema } from './settings.ts';
-export { abortIfOngoing } from './transactions/restored.ts';
+export type { KafkaSettings } from './settings.ts';
 
 const broker: BrokerDefinition<KafkaSettings> = defineBroker({
   name: 'kafka',

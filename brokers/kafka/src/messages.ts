@@ -8,7 +8,7 @@
  * Only flexible versions have tags. ApiVersions responses never have them, so that a client can read one before it
  * knows which versions the broker supports.
  */
-import type { Pace } from '@robustmq/core';
+import type { Pace } from '@robustmq/core/internal/runtime';
 import type { Api } from './api/api.ts';
 import { type Codec, codecOf } from './schema/compile.ts';
 import type { Decoded, Encodable, MessageTable } from './schema/table.ts';

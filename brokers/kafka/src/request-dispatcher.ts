@@ -1,4 +1,4 @@
-import type { ClientLog } from '@robustmq/broker-common';
+import type { ClientLog } from '@robustmq/broker-common/internal/net';
 import { type Answer, CLOSE_CONNECTION } from './api/api.ts';
 import { unsupportedApiVersions } from './api/api-versions.ts';
 import type { ApiRegistry } from './api/registry.ts';

@@ -1,4 +1,4 @@
-import type { TimeBudget } from '@robustmq/broker-common/internal';
+import type { TimeBudget } from '@robustmq/broker-common/internal/net';
 
 export interface OrderedStep {
   /** Must not throw. */

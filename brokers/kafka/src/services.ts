@@ -1,13 +1,7 @@
-import type { Queues } from '@robustmq/broker-common';
-import type {
-  AccessControl,
-  BrokerContext,
-  DelayedDelivery,
-  MemoryShare,
-  MetaQuorum,
-  SchemaCheck,
-} from '@robustmq/core';
-import type { FramePool, ValidationThread } from '@robustmq/core/internal';
+import type { Queues } from '@robustmq/broker-common/internal/queue';
+import type { AccessControl, BrokerContext, DelayedDelivery, MetaQuorum, SchemaCheck } from '@robustmq/core';
+import type { ValidationThread } from '@robustmq/core/internal/batch';
+import type { FramePool, MemoryShare } from '@robustmq/core/internal/runtime';
 import type { FetchReadAhead } from './fetch/read-ahead.ts';
 import type { FilteredTopics } from './filtered/filtered-topics.ts';
 import type { GroupCoordinator } from './groups/commands.ts';

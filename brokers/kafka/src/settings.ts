@@ -1,6 +1,7 @@
-import { type ListenerSettings, listenersSchema } from '@robustmq/broker-common';
+import type { ListenerSettings } from '@robustmq/broker-common';
+import { listenersSchema } from '@robustmq/broker-common/internal/net';
 import type { JsonSchema } from '@robustmq/core';
-import { INSECURE_SCHEMA } from '@robustmq/core/internal';
+import { INSECURE_SCHEMA } from '@robustmq/core/internal/settings';
 
 /** `brokers.kafka.*` in the config. */
 export interface KafkaSettings {

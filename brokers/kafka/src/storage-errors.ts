@@ -1,5 +1,5 @@
 import { isStorageError, type Logger, type StorageCode } from '@robustmq/core';
-import { isShardLimitError } from '@robustmq/core/internal';
+import { isShardLimitError } from '@robustmq/core/internal/topics';
 import { ERRORS, type ErrorName } from './error-codes.ts';
 
 /**

@@ -1,4 +1,4 @@
-import { topicInTenant } from '@robustmq/broker-common';
+import { topicInTenant } from '@robustmq/broker-common/internal/topics';
 import type { Principal, StorageAdapter, Topic } from '@robustmq/core';
 import type { TopicRef } from './api/topic-ref.ts';
 import { ZERO_UUID } from './wire/uuid.ts';

@@ -1,5 +1,5 @@
-import { MemoryShare } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { cases } from '../../../test/support/seeds.ts';

@@ -1,4 +1,5 @@
-import { MemoryShare, type Storage, StorageError } from '@robustmq/core';
+import { type Storage, StorageError } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { FAULTS, SLOW_MS, TwoStores } from '../../../core/test/storage/two-stores.ts';
 import { ERRORS } from '../src/error-codes.ts';

@@ -1,5 +1,5 @@
-import { FramePool } from '@robustmq/core/internal';
-import { SeededRandom } from '@robustmq/core/testing';
+import { FramePool } from '@robustmq/core/internal/runtime';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { ADMISSION_BYTES, Frames } from '../src/frames.ts';
 

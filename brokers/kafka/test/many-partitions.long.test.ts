@@ -1,6 +1,7 @@
 import type { Storage } from '@robustmq/core';
-import { ShardWatch } from '@robustmq/core/internal';
-import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
+import { ShardWatch } from '@robustmq/core/internal/shard';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { openNode } from '../../../core/test/storage/harness.ts';
 import { turnsDuring } from '../../../core/test/turns.ts';

@@ -2,7 +2,8 @@
  * Regression tests for bugs in other Kafka-compatible brokers, by GitHub issue number. Tests for login bugs are in
  * `access/sasl.long.test.ts`.
  */
-import { encodeBatch, patchMaxTimestamp, writeCrc } from '@robustmq/core';
+import { encodeBatch } from '@robustmq/core';
+import { patchMaxTimestamp, writeCrc } from '@robustmq/core/internal/batch';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { Nodes } from '../../../core/test/cluster/nodes.ts';
 import { ERRORS } from '../src/error-codes.ts';

@@ -1,4 +1,4 @@
-import { TimeBudget } from '@robustmq/broker-common/internal';
+import { TimeBudget } from '@robustmq/broker-common/internal/net';
 import { expect, it } from 'vitest';
 import { RequestOrder } from '../src/request-order.ts';
 

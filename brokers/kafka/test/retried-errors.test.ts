@@ -1,4 +1,5 @@
-import { RobustError, STORAGE_CODES, StorageError } from '@robustmq/core';
+import { RobustError, StorageError } from '@robustmq/core';
+import { STORAGE_CODES } from '@robustmq/core/internal/runtime';
 import { expect, it, vi } from 'vitest';
 import { ERRORS } from '../src/error-codes.ts';
 import { CoreClient } from './support/core-client.ts';

@@ -1,5 +1,4 @@
-import type { Clock } from '@robustmq/core';
-import { systemClock } from '@robustmq/core';
+import { type Clock, systemClock } from '@robustmq/core';
 import { expect, it } from 'vitest';
 import { openNode } from '../../../core/test/storage/harness.ts';
 import { makeBatch } from './support/batch.ts';

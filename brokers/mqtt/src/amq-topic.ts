@@ -1,23 +1,20 @@
 /** The MQTT side of the bridge to AMQP's `amq.topic`. */
-import {
-  filterMatches,
-  LogLimit,
-  type Message,
-  type Publish,
-  type PublishSink,
-  type TopicRouter,
-  topicFilterProblem,
-  topicNameProblem,
-} from '@robustmq/broker-common';
+
+import type { PublishSink } from '@robustmq/broker-common/internal/log';
 import {
   type AmqpSender,
   Bridge,
   type BridgeCopy,
   type CopyOptions,
-  type MqttEnd,
+  type Message,
+  type MqttEndpoint,
   type QueueAnswers,
   type QueueCopies,
-} from '@robustmq/broker-common/internal';
+  type TopicRouter,
+} from '@robustmq/broker-common/internal/mqtt';
+import { LogLimit } from '@robustmq/broker-common/internal/net';
+import type { Publish } from '@robustmq/broker-common/internal/state';
+import { filterMatches, topicFilterProblem, topicNameProblem } from '@robustmq/broker-common/internal/topics';
 import {
   type BrokerContext,
   type Counter,
@@ -71,7 +68,7 @@ export function checkAmqpFilters(filters: readonly string[] = []): void {
  * Creates the MQTT end of the bridge. It passes messages from AMQP directly to `Publishing`, so they are never bridged
  * back to AMQP.
  */
-function mqttEnd({ ctx, publishing, router, mayPublish }: BridgeOptions): MqttEnd {
+function mqttEnd({ ctx, publishing, router, mayPublish }: BridgeOptions): MqttEndpoint {
   const { amqpFilters = ['#'] } = ctx.config;
   const counts = new CrossingCounters(ctx, 'mqtt');
   return {

@@ -1,5 +1,4 @@
-import { Access } from '@robustmq/broker-common';
-import { AmqpPermissions, type AmqpVerdict } from '@robustmq/broker-common/internal';
+import { Access, AmqpPermissions, type AmqpVerdict } from '@robustmq/broker-common/internal/access';
 import type { BrokerContext, Principal, Resource } from '@robustmq/core';
 import type { MqttSettings } from './settings.ts';
 

@@ -1,43 +1,25 @@
 import type { Duplex } from 'node:stream';
+import { identify } from '@robustmq/broker-common/internal/access';
+import { Publisher } from '@robustmq/broker-common/internal/log';
+import { Bridge, MappingHistory, TopicMapping, TopicRouter } from '@robustmq/broker-common/internal/mqtt';
 import {
+  ConnectionGate,
+  ConnectionSet,
   DeadlineSweep,
   type OpenListener,
   openListeners,
   type Peer,
-  Publisher,
-  Queues,
-  TopicMapping,
-  TopicRouter,
-} from '@robustmq/broker-common';
-import {
-  addLateRouter,
-  Bridge,
-  CatchAllNames,
-  ConnectionGate,
-  ConnectionSet,
-  identify,
-  MappingHistory,
-  reserveTopics,
   TickBudget,
   watchIsolation,
-} from '@robustmq/broker-common/internal';
-import {
-  type Broker,
-  type BrokerContext,
-  type ConnectedClients,
-  type Listener,
-  MAX_DECOMPRESSED_BYTES,
-  Pace,
-  type Principal,
-} from '@robustmq/core';
-import {
-  hasOtherStores,
-  Readers,
-  type RetainedStore,
-  registerPools,
-  servicesOf,
-  wouldAllow,
-} from '@robustmq/core/internal';
+} from '@robustmq/broker-common/internal/net';
+import { Queues } from '@robustmq/broker-common/internal/queue';
+import { addLateRouter, CatchAllNames, reserveTopics } from '@robustmq/broker-common/internal/topics';
+import type { Broker, BrokerContext, ConnectedClients, Listener, Principal, RetainedStore } from '@robustmq/core';
+import { MAX_DECOMPRESSED_BYTES } from '@robustmq/core/internal/batch';
+import { wouldAllow } from '@robustmq/core/internal/broker';
+import { hasOtherStores } from '@robustmq/core/internal/cluster';
+import { Pace, registerPools, servicesOf } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import { withAmqTopic } from './amq-topic.ts';
 import { amqpRefusal } from './amqp-refusal.ts';
 import { Bridges } from './bridges/bridges.ts';

@@ -1,8 +1,9 @@
 /** One MQTT client. It forwards its session's requests to the rest of the broker: login, publishing and subscribing. */
 
 import type { Duplex } from 'node:stream';
-import type { ClientLog, Message, Peer } from '@robustmq/broker-common';
-import { loginFrom, storedPrincipal } from '@robustmq/broker-common/internal';
+import { storedPrincipal } from '@robustmq/broker-common/internal/access';
+import type { Message } from '@robustmq/broker-common/internal/mqtt';
+import { type ClientLog, loginFrom, type Peer } from '@robustmq/broker-common/internal/net';
 import {
   type ConnectedClient,
   isStorageError,
@@ -12,7 +13,9 @@ import {
   type StorageError,
   type Topic,
 } from '@robustmq/core';
-import { hasOtherStores, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
+import { STORE_WAITS } from '@robustmq/core/internal/broker';
+import { hasOtherStores } from '@robustmq/core/internal/cluster';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { BRIDGE_CLIENT_PREFIX } from './bridges/session-id.ts';
 import type { Version } from './codec/packet/connect.ts';
 import type { Outgoing } from './codec/packet/packet.ts';

@@ -1,6 +1,7 @@
 /** How MQTT clients request delayed delivery: with the name `$delayed/SECONDS/name`, or with a user property. */
-import { type Message, parseWhen, type UserProperty } from '@robustmq/broker-common';
-import { DELAY_HEADERS } from '@robustmq/broker-common/internal';
+
+import { DELAY_HEADERS, parseWhen } from '@robustmq/broker-common/internal/delayed';
+import type { Message, UserProperty } from '@robustmq/broker-common/internal/mqtt';
 import { StorageError, type When } from '@robustmq/core';
 
 const PREFIX = '$delayed/';

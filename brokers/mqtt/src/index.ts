@@ -1,8 +1,9 @@
 /** MQTT 3.1, 3.1.1 and 5 over the shards of a node. */
 
-import { checkListeners, TopicMapping } from '@robustmq/broker-common';
+import { checkListeners } from '@robustmq/broker-common';
+import { TopicMapping } from '@robustmq/broker-common/internal/mqtt';
 import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
-import { CORE_VERSION } from '@robustmq/core/internal';
+import { CORE_VERSION } from '@robustmq/core/internal/runtime';
 import { checkAmqpFilters } from './amq-topic.ts';
 import { checkBridges } from './bridges/check-settings.ts';
 import { MqttBroker } from './broker.ts';

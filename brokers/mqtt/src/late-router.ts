@@ -1,11 +1,13 @@
-import { type Message, type Route, type TopicMapping, toRecord } from '@robustmq/broker-common';
 import {
   fromRecord,
-  type LateRouter,
+  type Message,
   type Naming,
   type RecordAsMessage,
-  type UndatedRecord,
-} from '@robustmq/broker-common/internal';
+  type Route,
+  type TopicMapping,
+  toRecord,
+} from '@robustmq/broker-common/internal/mqtt';
+import type { LateRouter, UndatedRecord } from '@robustmq/broker-common/internal/topics';
 import type { Topic } from '@robustmq/core';
 
 /** `route` is that of a new message. */

@@ -1,7 +1,8 @@
-import { filterMatches, hasWildcard, type TopicMapping, topicInTenant } from '@robustmq/broker-common';
-import { hasMqttName, type MqttResource, mayNameTopic } from '@robustmq/broker-common/internal';
+import type { MqttResource } from '@robustmq/broker-common/internal/access';
+import { hasMqttName, type TopicMapping } from '@robustmq/broker-common/internal/mqtt';
+import { filterMatches, hasWildcard, mayNameTopic, topicInTenant } from '@robustmq/broker-common/internal/topics';
 import type { Authorizer, BrokerContext, Operation, Principal, StorageAdapter, Topic } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+import { wouldAllow } from '@robustmq/core/internal/broker';
 
 type Filters = MqttResource['filters'];
 

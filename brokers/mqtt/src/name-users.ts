@@ -1,8 +1,9 @@
 /** Finds what uses an MQTT name in the catch-all topic, so that a new topic does not take the name away. */
-import { Access, DEFAULT_TENANT, filterMatches } from '@robustmq/broker-common';
-import { AmqpPermissions, allowsTopicName, reachesNamedTopic, swapSeparators } from '@robustmq/broker-common/internal';
+import { Access, AmqpPermissions, allowsTopicName, reachesNamedTopic } from '@robustmq/broker-common/internal/access';
+import { DEFAULT_TENANT, filterMatches, swapSeparators } from '@robustmq/broker-common/internal/topics';
 import type { AccessRule, BrokerContext } from '@robustmq/core';
-import { settlesWithin, wouldAllow } from '@robustmq/core/internal';
+import { wouldAllow } from '@robustmq/core/internal/broker';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { namedTopicsOf } from './bridges/mqtt-only.ts';
 import type { Retained } from './retained.ts';
 import type { SessionHost } from './session/session-host.ts';

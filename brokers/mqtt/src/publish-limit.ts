@@ -1,4 +1,4 @@
-import { DeferredWork } from '@robustmq/broker-common/internal';
+import { DeferredWork } from '@robustmq/broker-common/internal/net';
 import type { Clock, Counter } from '@robustmq/core';
 
 /** Messages per event loop iteration, or per millisecond if iterations take longer. */

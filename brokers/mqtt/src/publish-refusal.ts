@@ -1,4 +1,4 @@
-import { Access } from '@robustmq/broker-common';
+import { Access } from '@robustmq/broker-common/internal/access';
 import type { BrokerContext, Principal } from '@robustmq/core';
 import { amqpRefusal } from './amqp-refusal.ts';
 import type { NameRights } from './name-rights.ts';

@@ -1,17 +1,27 @@
+import type { Publisher, PublishSink } from '@robustmq/broker-common/internal/log';
 import {
-  hasSchema,
   type Message,
-  type Publish,
-  type Publisher,
-  type PublishSink,
+  type QueueAnswers,
+  type QueueCopies,
   type Route,
   type TopicRouter,
   toRecord,
-} from '@robustmq/broker-common';
-import { intakeRefusal, type QueueAnswers, type QueueCopies } from '@robustmq/broker-common/internal';
-import type { Counter, DelayedDelivery, Principal, RecordToWrite, SchemaCheck, Shard, Topic } from '@robustmq/core';
-import { isStorageError, StorageError } from '@robustmq/core';
-import { mirrorRefusal } from '@robustmq/core/internal';
+} from '@robustmq/broker-common/internal/mqtt';
+import { hasSchema } from '@robustmq/broker-common/internal/schemas';
+import type { Publish } from '@robustmq/broker-common/internal/state';
+import { intakeRefusal } from '@robustmq/broker-common/internal/topics';
+import {
+  type Counter,
+  type DelayedDelivery,
+  isStorageError,
+  type Principal,
+  type RecordToWrite,
+  type SchemaCheck,
+  type Shard,
+  StorageError,
+  type Topic,
+} from '@robustmq/core';
+import { mirrorRefusal } from '@robustmq/core/internal/topics';
 import { isDelayed, parseDelayed } from './delayed.ts';
 import type { RetainedMessages } from './retained/retained-messages.ts';
 

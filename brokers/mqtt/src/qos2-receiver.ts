@@ -1,6 +1,6 @@
-import type { Message } from '@robustmq/broker-common';
-import { isStorageError, RobustError, sleep } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal';
+import type { Message } from '@robustmq/broker-common/internal/mqtt';
+import { isStorageError, RobustError } from '@robustmq/core';
+import { Condition, sleep } from '@robustmq/core/internal/runtime';
 import type { PreparedWithCopies, Sender } from './publishing.ts';
 import type { MqttServices } from './services.ts';
 import type { PersistentSession } from './session/persistent-session.ts';

@@ -1,5 +1,5 @@
 import { isStorageError, RobustError } from '@robustmq/core';
-import { isShardLimitError } from '@robustmq/core/internal';
+import { isShardLimitError } from '@robustmq/core/internal/topics';
 import { REASON } from './codec/reason-codes.ts';
 
 /** The MQTT 5 reason code for a message that could not be stored. */

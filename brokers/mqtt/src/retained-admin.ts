@@ -1,23 +1,23 @@
-import { NO_PROPERTIES, type PublishSink, topicFilterProblem } from '@robustmq/broker-common';
-import { FirstKeys } from '@robustmq/broker-common/internal';
+import type { PublishSink } from '@robustmq/broker-common/internal/log';
+import { NO_PROPERTIES } from '@robustmq/broker-common/internal/mqtt';
+import { FirstKeys } from '@robustmq/broker-common/internal/runtime';
+import { topicFilterProblem } from '@robustmq/broker-common/internal/topics';
 import {
   type Clock,
   type Operation,
-  Pace,
   type Principal,
   type Resource,
+  type RetainedBranch,
+  type RetainedInfo,
+  type RetainedLevel,
+  type RetainedQuery,
+  type RetainedStore,
   RobustError,
   type Shard,
   type StorageError,
   type Topic,
 } from '@robustmq/core';
-import type {
-  RetainedBranch,
-  RetainedInfo,
-  RetainedLevel,
-  RetainedQuery,
-  RetainedStore,
-} from '@robustmq/core/internal';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { NameRights } from './name-rights.ts';
 import type { Publishing } from './publishing.ts';
 import type { RetainedMessage } from './retained/retained-records.ts';

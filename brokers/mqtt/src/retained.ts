@@ -1,6 +1,6 @@
-import { Lazy, type Message } from '@robustmq/broker-common';
-import type { Topic } from '@robustmq/core';
-import type { RetainedBranch, RetainedQuery } from '@robustmq/core/internal';
+import type { Message } from '@robustmq/broker-common/internal/mqtt';
+import { Lazy } from '@robustmq/broker-common/internal/state';
+import type { RetainedBranch, RetainedQuery, Topic } from '@robustmq/core';
 import { isEnrolled } from './retained/enrolled-topics.ts';
 import { RetainedMessages, type RetainedMessagesOptions } from './retained/retained-messages.ts';
 import type { RetainedMessage } from './retained/retained-records.ts';

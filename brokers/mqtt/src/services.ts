@@ -1,6 +1,7 @@
-import type { DeadlineSweep, Queues } from '@robustmq/broker-common';
-import type { TickBudget } from '@robustmq/broker-common/internal';
-import type { Clock, Logger, Login, MemoryShare, Principal, QuotaMeter, StorageAdapter, Topic } from '@robustmq/core';
+import type { DeadlineSweep, TickBudget } from '@robustmq/broker-common/internal/net';
+import type { Queues } from '@robustmq/broker-common/internal/queue';
+import type { Clock, Logger, Login, Principal, QuotaMeter, StorageAdapter, Topic } from '@robustmq/core';
+import type { MemoryShare } from '@robustmq/core/internal/runtime';
 import type { ClientEvents } from './events/client-events.ts';
 import type { ClusterGroups } from './fanout/cluster-groups.ts';
 import type { GroupClaims } from './fanout/group-claims.ts';

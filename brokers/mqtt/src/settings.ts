@@ -1,6 +1,8 @@
-import { type ListenerSettings, listenersSchema, type MappingRule } from '@robustmq/broker-common';
+import type { ListenerSettings } from '@robustmq/broker-common';
+import type { MappingRule } from '@robustmq/broker-common/internal/mqtt';
+import { listenersSchema } from '@robustmq/broker-common/internal/net';
 import type { JsonSchema } from '@robustmq/core';
-import { CLIENT_HOST_SCHEMA, INSECURE_SCHEMA } from '@robustmq/core/internal';
+import { CLIENT_HOST_SCHEMA, INSECURE_SCHEMA } from '@robustmq/core/internal/settings';
 import { type BridgeSettings, bridgesSchema } from './bridges/settings.ts';
 import { DEFAULT_NAME_INDEX_BYTES } from './name-index/name-index.ts';
 

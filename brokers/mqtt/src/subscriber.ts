@@ -1,7 +1,8 @@
-import type { Message } from '@robustmq/broker-common';
-import { EMPTY_MAP, type LazyMap, retryUntil, shardKey, withEntry } from '@robustmq/broker-common/internal';
-import { Pace, type Principal, type Shard, type Subscriptions, type Topic } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal';
+import { shardKey } from '@robustmq/broker-common/internal/log';
+import type { Message } from '@robustmq/broker-common/internal/mqtt';
+import { EMPTY_MAP, type LazyMap, retryUntil, withEntry } from '@robustmq/broker-common/internal/runtime';
+import type { Principal, Shard, Subscriptions, Topic } from '@robustmq/core';
+import { Condition, Pace } from '@robustmq/core/internal/runtime';
 import { REASON } from './codec/reason-codes.ts';
 import { matchesEvents } from './events/event.ts';
 import { EventQueue } from './events/event-queue.ts';

@@ -1,5 +1,5 @@
 import type { Clock } from '@robustmq/core';
-import { CORE_VERSION } from '@robustmq/core/internal';
+import { CORE_VERSION } from '@robustmq/core/internal/runtime';
 import type { LiveFeed } from './fanout/live-feed.ts';
 import { LoadAverage } from './load-average.ts';
 import type { RetainedMessages } from './retained/retained-messages.ts';

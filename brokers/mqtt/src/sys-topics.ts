@@ -1,4 +1,4 @@
-import { type Message, NO_PROPERTIES, SubscriptionTrie } from '@robustmq/broker-common';
+import { type Message, NO_PROPERTIES, SubscriptionTrie } from '@robustmq/broker-common/internal/mqtt';
 import type { Clock, Timer } from '@robustmq/core';
 import { Match, type Subscription } from './fanout/subscription.ts';
 import type { Outbound } from './session/outbox.ts';

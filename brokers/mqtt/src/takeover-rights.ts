@@ -1,5 +1,5 @@
-import { Access, type TopicMapping } from '@robustmq/broker-common';
-import { AmqpPermissions } from '@robustmq/broker-common/internal';
+import { Access, AmqpPermissions } from '@robustmq/broker-common/internal/access';
+import type { TopicMapping } from '@robustmq/broker-common/internal/mqtt';
 import type { BrokerContext, Principal } from '@robustmq/core';
 import { type Holder, userOf } from './session/holder.ts';
 import { sharedParts } from './session/shared-filter.ts';

@@ -1,7 +1,14 @@
 import type { Duplex } from 'node:stream';
-import type { Deadline, Peer } from '@robustmq/broker-common';
-import { ClientSocket, PacketReservation, QuicConnection, TimeBudget } from '@robustmq/broker-common/internal';
-import { type Principal, type QuotaMeter, sleep } from '@robustmq/core';
+import {
+  ClientSocket,
+  type Deadline,
+  PacketReservation,
+  type Peer,
+  QuicConnection,
+  TimeBudget,
+} from '@robustmq/broker-common/internal/net';
+import type { Principal, QuotaMeter } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { Framer } from './codec/framer.ts';
 import type { Version } from './codec/packet/connect.ts';
 import { decodePacket, type Incoming, type Outgoing, writePacket } from './codec/packet/packet.ts';

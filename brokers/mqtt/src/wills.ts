@@ -1,4 +1,4 @@
-import type { Message } from '@robustmq/broker-common';
+import type { Message } from '@robustmq/broker-common/internal/mqtt';
 import type { Principal, StorageAdapter, StorageError } from '@robustmq/core';
 import { isServerOnly } from './handlers/publish.ts';
 import type { PreparedWill, PublishPath, Sender } from './publishing.ts';

@@ -1,5 +1,6 @@
-import { encodeBatch, MemoryShare, StorageError } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { encodeBatch, StorageError } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, test } from 'vitest';
 import type { FakeShard } from '../../common/test/fake-storage.ts';
 import { type StartedBroker, startBroker } from './start-broker.ts';

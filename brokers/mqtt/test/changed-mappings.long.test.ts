@@ -1,6 +1,6 @@
 /** A stored message keeps its MQTT name when the mappings change. */
 import { encodeBatch } from '@robustmq/core';
-import { NO_MQTT_NAME } from '@robustmq/core/internal';
+import { NO_MQTT_NAME } from '@robustmq/core/internal/archive';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Cluster } from './cluster.ts';
 import { Peer } from './peer.ts';

@@ -1,4 +1,4 @@
-import { Access } from '@robustmq/broker-common';
+import { Access } from '@robustmq/broker-common/internal/access';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';

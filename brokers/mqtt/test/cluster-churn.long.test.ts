@@ -1,5 +1,5 @@
 import { systemClock } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import mqtt from 'mqtt';
 import { afterEach, expect, test } from 'vitest';
 import { freePorts } from '../../../test/support/free-port.ts';

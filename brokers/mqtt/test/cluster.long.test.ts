@@ -1,4 +1,4 @@
-import { ANONYMOUS } from '@robustmq/broker-common';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
 import mqtt from 'mqtt';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';

@@ -1,7 +1,7 @@
-import { shardOf } from '@robustmq/broker-common';
+import { shardOf } from '@robustmq/broker-common/internal/topics';
 import { StorageError, systemClock } from '@robustmq/core';
-import { scopedMeta } from '@robustmq/core/internal';
-import { LocalNodes } from '@robustmq/core/testing';
+import { scopedMeta } from '@robustmq/core/internal/engine';
+import { LocalNodes } from '@robustmq/core/internal/testing';
 import { expect } from 'vitest';
 import { Nodes } from '../../../core/test/cluster/nodes.ts';
 import { readAll } from '../../../core/test/storage/harness.ts';

@@ -1,4 +1,4 @@
-import { ANONYMOUS } from '@robustmq/broker-common';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
 import { afterEach, describe, expect, test } from 'vitest';
 import { closeWorlds, World } from '../../common/test/state/world.ts';
 import { Cluster } from './cluster.ts';

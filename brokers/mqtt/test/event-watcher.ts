@@ -1,4 +1,4 @@
-import { shardOf } from '@robustmq/broker-common';
+import { shardOf } from '@robustmq/broker-common/internal/topics';
 import { readAll } from '../../../core/test/storage/harness.ts';
 import { Peer } from './peer.ts';
 

@@ -1,5 +1,5 @@
-import { ANONYMOUS } from '@robustmq/broker-common';
-import { VirtualClock } from '@robustmq/core/testing';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { watchEvents } from './event-watcher.ts';
 import { Peer } from './peer.ts';

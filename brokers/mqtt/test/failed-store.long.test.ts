@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
-import { shardOf } from '@robustmq/broker-common';
-import { LocalNodes } from '@robustmq/core/testing';
+import { shardOf } from '@robustmq/broker-common/internal/topics';
+import { LocalNodes } from '@robustmq/core/internal/testing';
 import { connectAsync, type IClientOptions, connect as mqttConnect } from 'mqtt';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { TwoStores } from '../../../core/test/storage/two-stores.ts';

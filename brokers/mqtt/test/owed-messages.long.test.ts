@@ -1,6 +1,7 @@
 /** Retention asks the sessions of all nodes. */
 import { encodeBatch, systemClock } from '@robustmq/core';
-import { Readers, servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { readAll } from '../../../core/test/storage/harness.ts';
 import { PersistentSession } from '../src/session/persistent-session.ts';

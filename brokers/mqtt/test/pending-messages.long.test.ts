@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { shardOf } from '@robustmq/broker-common';
+import { shardOf } from '@robustmq/broker-common/internal/topics';
 import { encodeBatch } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
 import { command, inFolder } from '../../../server/test/support/node-fixture.ts';

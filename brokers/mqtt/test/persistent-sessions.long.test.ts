@@ -1,5 +1,6 @@
-import { DeletionClock, StorageError, systemClock } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { StorageError, systemClock } from '@robustmq/core';
+import { DeletionClock } from '@robustmq/core/internal/runtime';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { closeWorlds, World } from '../../common/test/state/world.ts';
 import { LiveFeed } from '../src/fanout/live-feed.ts';

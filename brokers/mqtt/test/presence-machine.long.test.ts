@@ -1,4 +1,4 @@
-import { FirstKeys } from '@robustmq/broker-common/internal';
+import { FirstKeys } from '@robustmq/broker-common/internal/runtime';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { disconnectedEvent } from '../src/events/event.ts';

@@ -1,4 +1,4 @@
-import { SchemaMismatch } from '@robustmq/core';
+import { SchemaMismatch } from '@robustmq/core/internal/broker';
 import { expect, test } from 'vitest';
 import { Peer } from './peer.ts';
 import { startBroker } from './start-broker.ts';

@@ -4,7 +4,6 @@ import {
   type Clock,
   type Counter,
   type JsonSchema,
-  MemoryShare,
   type Metrics,
   type Nodes,
   type StorageAdapter,
@@ -12,6 +11,7 @@ import {
   systemClock,
   systemRandom,
 } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
 import { onTestFinished } from 'vitest';
 import { FakeStorage } from '../../common/test/fake-storage.ts';
 import mqtt, { type MqttSettings } from '../src/index.ts';

@@ -1,4 +1,4 @@
-import { ANONYMOUS } from '@robustmq/broker-common';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
 import { expect, test } from 'vitest';
 import { Peer } from './peer.ts';
 import { startBroker } from './start-broker.ts';

@@ -1,4 +1,4 @@
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { Peer } from './peer.ts';
 import { startBroker } from './start-broker.ts';

@@ -1,5 +1,5 @@
 import { systemClock } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { Target } from '../../common/src/state/target.ts';
 import { closeWorlds, World } from '../../common/test/state/world.ts';

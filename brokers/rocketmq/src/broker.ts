@@ -1,8 +1,13 @@
 import type { Duplex } from 'node:stream';
-import { type OpenListener, openListeners, type Peer } from '@robustmq/broker-common';
-import { ConnectionGate, watchIsolation } from '@robustmq/broker-common/internal';
+import {
+  ConnectionGate,
+  type OpenListener,
+  openListeners,
+  type Peer,
+  watchIsolation,
+} from '@robustmq/broker-common/internal/net';
 import type { Broker, BrokerContext, ConnectedClients, Listener, QueueSource } from '@robustmq/core';
-import { registerPools, settlesWithin } from '@robustmq/core/internal';
+import { registerPools, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { Frontend, Services } from './frontend.ts';
 import { type OpenModel, openModel } from './model/model.ts';
 import { ResponsePool } from './response-pool.ts';

@@ -1,6 +1,6 @@
 /** The interfaces between the broker and its two protocol frontends. */
 import type { Duplex } from 'node:stream';
-import type { ClientLog, Peer } from '@robustmq/broker-common';
+import type { ClientLog, Peer } from '@robustmq/broker-common/internal/net';
 import type { BrokerContext, ConnectedClients } from '@robustmq/core';
 import type { Model } from './model/port.ts';
 import type { ResponsePool } from './response-pool.ts';

@@ -2,11 +2,10 @@
 
 import { checkListeners } from '@robustmq/broker-common';
 import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
-import { CORE_VERSION } from '@robustmq/core/internal';
+import { CORE_VERSION } from '@robustmq/core/internal/runtime';
 import { RocketBroker } from './broker.ts';
 import { type RocketSettings, settingsSchema } from './settings.ts';
 
-export { RocketError } from './errors.ts';
 export type { RocketSettings } from './settings.ts';
 
 const rocketmq: BrokerDefinition<RocketSettings> = defineBroker<RocketSettings>({

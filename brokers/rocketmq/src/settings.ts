@@ -1,6 +1,7 @@
-import { type ListenerSettings, listenersSchema } from '@robustmq/broker-common';
+import type { ListenerSettings } from '@robustmq/broker-common';
+import { listenersSchema } from '@robustmq/broker-common/internal/net';
 import type { JsonSchema } from '@robustmq/core';
-import { CLIENT_HOST_SCHEMA, INSECURE_SCHEMA } from '@robustmq/core/internal';
+import { CLIENT_HOST_SCHEMA, INSECURE_SCHEMA } from '@robustmq/core/internal/settings';
 
 const DEFAULT_RESPONSE_BYTES = 268_435_456;
 export const DEFAULT_KEY_INDEX_BYTES = 50_331_648;

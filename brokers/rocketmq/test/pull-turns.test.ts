@@ -1,4 +1,4 @@
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { PullTurns } from '../src/pull-turns.ts';
 import { ResponsePool } from '../src/response-pool.ts';

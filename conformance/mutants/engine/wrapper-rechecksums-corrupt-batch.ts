@@ -1,4 +1,4 @@
-import { writeCrc } from '@robustmq/core';
+import { writeCrc } from '@robustmq/core/internal/batch';
 import { MEMORY_ENGINE, type Mutant } from '../mutant.ts';
 
 export const mutant: Mutant = {

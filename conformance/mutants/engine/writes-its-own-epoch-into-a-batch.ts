@@ -1,4 +1,4 @@
-import { viewOf } from '@robustmq/core';
+import { viewOf } from '@robustmq/core/internal/batch';
 import { brokenWriter, MEMORY_ENGINE, type Mutant } from '../mutant.ts';
 
 export const mutant: Mutant = {

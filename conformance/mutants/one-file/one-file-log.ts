@@ -1,6 +1,5 @@
 import { crc32 } from 'node:zlib';
-import type { EngineContext, FileHandle } from '@robustmq/core';
-import { isDiskFull, StorageError } from '@robustmq/core';
+import { type EngineContext, type FileHandle, isDiskFull, StorageError } from '@robustmq/core';
 
 /** The operation in a frame, as plain data. Its payload follows it. */
 export interface Step {

@@ -1,4 +1,4 @@
-import { viewOf, writeCrc } from '@robustmq/core';
+import { viewOf, writeCrc } from '@robustmq/core/internal/batch';
 import type { Mutant } from '../mutant.ts';
 import { oneFile } from '../one-file/one-file.ts';
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { BATCH_HEADER_BYTES, type StorageEngine, writeCrc } from '@robustmq/core';
+import type { StorageEngine } from '@robustmq/core';
+import { BATCH_HEADER_BYTES, writeCrc } from '@robustmq/core/internal/batch';
 import { batch, parseBatches } from '../batches.ts';
 import { type Check, durable } from '../check.ts';
 import { chunks } from './segments.ts';

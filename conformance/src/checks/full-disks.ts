@@ -7,7 +7,8 @@ import {
   StorageError,
   systemClock,
 } from '@robustmq/core';
-import { FaultPlan, faultyFileSystem, MemoryMeta } from '@robustmq/core/testing';
+import { FaultPlan, faultyFileSystem } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { batchOfBytes, bodyOf } from '../batches.ts';
 import { appendsDurably, type Check, NotClaimed, workshopOf } from '../check.ts';
 import { settled } from '../expect.ts';

@@ -1,4 +1,4 @@
-import type { StepFault } from '@robustmq/core/testing';
+import type { StepFault } from '@robustmq/core/internal/testing';
 import { appendsDurably, type Check, durable, NotClaimed } from '../check.ts';
 import { failEachStep, noteIoBypassingCtxFs } from '../faults-io/every-step.ts';
 import { failEachRead } from '../faults-io/failed-reads.ts';

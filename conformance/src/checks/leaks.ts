@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { nodeFileSystem, type StorageEngine } from '@robustmq/core';
-import { FaultPlan, faultyFileSystem, MemoryMeta } from '@robustmq/core/testing';
+import { FaultPlan, faultyFileSystem } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { batch } from '../batches.ts';
 import { appends, type Check, type EngineFactory, type EngineTrial, workshopOf } from '../check.ts';
 import { refused, settled } from '../expect.ts';

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { appendsDurably, type Check, moduleOf, workshopOf } from '../check.ts';
 import { withTempDir } from '../faults/scratch.ts';
 import { History } from '../process/history.ts';

@@ -1,4 +1,4 @@
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { BYPASSES_CTX_FS, type Check, NotClaimed, NotTested, survivesCrashes } from '../check.ts';
 import { corruptLastAppend } from '../faults/corrupt-last-append.ts';
 import { record } from '../faults/recording.ts';

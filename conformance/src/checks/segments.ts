@@ -1,12 +1,12 @@
 import { EventEmitter, once } from 'node:events';
 import {
-  checkBatch,
   type IngestOptions,
   nextOffset,
   type SegmentReader,
   type SegmentWriter,
   type StorageEngine,
 } from '@robustmq/core';
+import { checkBatch } from '@robustmq/core/internal/batch';
 import { type BatchOptions, batch, bodyOf, logOf, readAll } from '../batches.ts';
 import type { EngineTrial } from '../check.ts';
 import { assertHolds } from '../expect.ts';

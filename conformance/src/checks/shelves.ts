@@ -4,13 +4,13 @@ import {
   type ArchiveReader,
   type ArchiveShelf,
   headerDigest,
-  openArchive,
   type ShelvedSegment,
   type StorageEngine,
   silentLogger,
   systemClock,
   systemRandom,
 } from '@robustmq/core';
+import { openArchive } from '@robustmq/core/internal/archive';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { bodyOf, logOf, readAll } from '../batches.ts';
 import { type Check, type EngineFactory, type EngineTrial, NotClaimed, workshopOf } from '../check.ts';

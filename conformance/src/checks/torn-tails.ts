@@ -1,5 +1,5 @@
 import type { Random } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { type Check, durable, type EngineTrial, NotClaimed, survivesCrashes } from '../check.ts';
 import { flipEverywhere } from '../faults/bit-flips.ts';
 import type { Stage } from '../faults/recording.ts';

@@ -1,6 +1,6 @@
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
-import { didYouMean } from '@robustmq/core/config';
+import { didYouMean } from '@robustmq/core/internal/runtime';
 import { allChecks, currentIds, retiredIds } from '../promises.ts';
 import type { ServiceAddress } from '../service-world.ts';
 

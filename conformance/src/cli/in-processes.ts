@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { on } from 'node:events';
 import { systemClock } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { type Facts, FailedWithSeed } from '../check.ts';
 import { checks } from '../promises.ts';
 import type { Stage } from '../run-check.ts';

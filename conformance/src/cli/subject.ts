@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { EngineDefinition } from '@robustmq/core';
-import { loadEngine } from '@robustmq/core/config';
+import { loadEngine } from '@robustmq/core/internal/config';
 import type { ServiceAddress, ServiceNamespace } from '../service-world.ts';
 import { readSettings, readSettingsFor, type Settings, settingsOf } from '../settings.ts';
 import { UsageError } from './arguments.ts';

@@ -1,5 +1,5 @@
 import { type StorageEngine, systemClock } from '@robustmq/core';
-import type { StepFault } from '@robustmq/core/testing';
+import type { StepFault } from '@robustmq/core/internal/testing';
 import { BYPASSES_CTX_FS, type EngineTrial, NotClaimed, NotTested } from '../check.ts';
 import { inParallel } from '../faults/in-parallel.ts';
 import { bypassesCtxFs } from '../faults/recording.ts';

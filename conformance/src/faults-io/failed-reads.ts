@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { nodeFileSystem, type StorageEngine, systemClock } from '@robustmq/core';
-import { type DiskImage, FaultPlan, faultyFileSystem, READS, RecordedLog } from '@robustmq/core/testing';
+import { type DiskImage, FaultPlan, faultyFileSystem, READS, RecordedLog } from '@robustmq/core/internal/testing';
 import { BYPASSES_CTX_FS, type EngineFactory, type EngineTrial, NotClaimed, NotTested } from '../check.ts';
 import { inParallel } from '../faults/in-parallel.ts';
 import { RecordedMeta } from '../faults/recorded-meta.ts';

@@ -12,10 +12,10 @@ import {
   type DiskImage,
   FaultPlan,
   faultyFileSystem,
-  MemoryMeta,
   type StepFault,
   type StepKind,
-} from '@robustmq/core/testing';
+} from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import type { EngineFactory, EngineHarness } from '../check.ts';
 import { writeImage } from '../faults/write-image.ts';
 import type { FlakyLink, LinkFault } from '../faults-net/flaky-link.ts';

@@ -1,6 +1,6 @@
 import { AssertionError } from 'node:assert';
 import { systemClock } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { type EngineTrial, NotClaimed, NotTested } from '../check.ts';
 import { eventually } from '../stores/calls.ts';
 import type { FlakyLink, LinkFault } from './flaky-link.ts';

@@ -1,6 +1,6 @@
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { type Clock, systemClock, type Timer } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import type { FlakyLink, LinkFault } from './flaky-link.ts';
 import { answerWithError, isHttpRequest, truncatedLength } from './http-replies.ts';
 import { LinkFaults } from './link-faults.ts';

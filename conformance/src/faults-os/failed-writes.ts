@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { systemClock } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { NotTested } from '../check.ts';
 import { type Item, METHODS, MISSING, sizeOf } from '../items/item.ts';
 import { succeeds } from '../items/item-ledger.ts';

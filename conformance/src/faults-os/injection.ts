@@ -1,6 +1,6 @@
 import { dirname } from 'node:path';
 import { systemClock } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { Item } from '../items/item.ts';
 import { acknowledgementsIn } from './acknowledgements.ts';
 import { MAX_FAULT_MS } from './failed-writes.ts';

@@ -2,7 +2,7 @@
 import { openSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { type EngineDefinition, openInstance } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { type Item, type ItemStore, MISSING, sizeOf } from '../items/item.ts';
 import { segmentItems } from '../items/segment-items.ts';
 import { type MetaReply, RemoteMeta } from '../process/remote-meta.ts';

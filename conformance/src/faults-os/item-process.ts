@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { mkdir } from 'node:fs/promises';
 import { type Meta, systemClock } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { withDeadline } from '../deadline.ts';
 import type { Item, ItemStore, Series } from '../items/item.ts';
 import type { ItemLedger } from '../items/item-ledger.ts';

@@ -1,5 +1,5 @@
 import type { IngestOptions, SegmentCheckpoint, SegmentId, SegmentWriter, StorageEngine } from '@robustmq/core';
-import type { RecordedLog } from '@robustmq/core/testing';
+import type { RecordedLog } from '@robustmq/core/internal/testing';
 import { parseBatches, type Stored } from '../batches.ts';
 import { chunks } from '../checks/segments.ts';
 

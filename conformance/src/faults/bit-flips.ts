@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { type Random, systemClock } from '@robustmq/core';
-import type { DiskImage, SparseBytes } from '@robustmq/core/testing';
+import type { DiskImage, SparseBytes } from '@robustmq/core/internal/testing';
 import { inParallel } from './in-parallel.ts';
 import { causeOf, type Inspection, inspectDisk } from './inspection.ts';
 import { ReplayProgress } from './progress.ts';

@@ -9,7 +9,7 @@ import {
   recordedFileSystem,
   SeededRandom,
   VirtualClock,
-} from '@robustmq/core/testing';
+} from '@robustmq/core/internal/testing';
 import type { EngineFactory } from '../check.ts';
 import { describeCause } from '../faults-io/ledger.ts';
 import { pause } from '../resources.ts';

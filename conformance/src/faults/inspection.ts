@@ -10,7 +10,7 @@ import {
   type StorageCode,
   type StorageEngine,
 } from '@robustmq/core';
-import type { DiskImage } from '@robustmq/core/testing';
+import type { DiskImage } from '@robustmq/core/internal/testing';
 import { parseBatches, type Stored } from '../batches.ts';
 import type { EngineFactory } from '../check.ts';
 import { Inconclusive } from '../check.ts';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { systemClock } from '@robustmq/core';
-import { type DiskImage, type RecordedCall, RecordedDisk, type RecordedEvent } from '@robustmq/core/testing';
+import { type DiskImage, type RecordedCall, RecordedDisk, type RecordedEvent } from '@robustmq/core/internal/testing';
 import type { EngineFactory } from '../check.ts';
 import { inParallel } from './in-parallel.ts';
 import { causeOf, inspectDisk } from './inspection.ts';

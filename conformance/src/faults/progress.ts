@@ -1,4 +1,4 @@
-import type { RecordedEvent } from '@robustmq/core/testing';
+import type { RecordedEvent } from '@robustmq/core/internal/testing';
 import type { CallMark, EngineCall } from './acts.ts';
 import type { MetaMark } from './recorded-meta.ts';
 import type { CallProgress } from './verify.ts';

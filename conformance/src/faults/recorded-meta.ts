@@ -1,5 +1,6 @@
 import type { Meta, MetaCommitResult, MetaMutation } from '@robustmq/core';
-import { MemoryMeta, type RecordedLog } from '@robustmq/core/testing';
+import type { RecordedLog } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 
 /** A Meta that can be restored to any point of the recording. */
 export class RecordedMeta extends MemoryMeta {

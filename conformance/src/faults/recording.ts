@@ -9,7 +9,7 @@ import {
   type RecordedEvent,
   RecordedLog,
   recordedFileSystem,
-} from '@robustmq/core/testing';
+} from '@robustmq/core/internal/testing';
 import type { EngineFactory } from '../check.ts';
 import { CallRecorder, type EngineCall } from './acts.ts';
 import { RecordedMeta } from './recorded-meta.ts';

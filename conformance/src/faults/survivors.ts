@@ -1,4 +1,4 @@
-import { SeededRandom, type Survivors } from '@robustmq/core/testing';
+import { SeededRandom, type Survivors } from '@robustmq/core/internal/testing';
 
 export interface PowerCut {
   /** Describes what the power cut leaves, for failure messages. */

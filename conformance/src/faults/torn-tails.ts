@@ -7,7 +7,7 @@ import {
   SeededRandom,
   SparseBytes,
   type UnsyncedWrite,
-} from '@robustmq/core/testing';
+} from '@robustmq/core/internal/testing';
 import { inParallel } from './in-parallel.ts';
 import { causeOf, inspectDisk } from './inspection.ts';
 import { ReplayProgress } from './progress.ts';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { mkdir, open, readdir, readFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
-import { type DiskImage, PAGE_BYTES, SparseBytes } from '@robustmq/core/testing';
+import { type DiskImage, PAGE_BYTES, SparseBytes } from '@robustmq/core/internal/testing';
 
 /** Creates the directories and files of `image` in `dir`, with holes in place of zeros. */
 export async function writeImage(image: DiskImage, dir: string): Promise<void> {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { nodeFileSystem, type SegmentWriter, type StorageEngine } from '@robustmq/core';
-import { FaultPlan, faultyFileSystem, MemoryMeta } from '@robustmq/core/testing';
+import { FaultPlan, faultyFileSystem } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { batch, bodyOf, logOf, parseBatches, readAll } from '../batches.ts';
 import type { EngineTrial } from '../check.ts';
 import { open } from '../checks/segments.ts';

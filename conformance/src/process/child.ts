@@ -7,7 +7,6 @@ import {
   type EngineDefinition,
   encodeBatch,
   isStorageError,
-  lockDirectory,
   nodeFileSystem,
   noopMetrics,
   openInstance,
@@ -17,7 +16,8 @@ import {
   systemClock,
   systemRandom,
 } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { lockDirectory } from '@robustmq/core/internal/runtime';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import type { ChildEvent, Fingerprint } from './history.ts';
 import { type MetaReply, RemoteMeta } from './remote-meta.ts';
 

@@ -1,5 +1,6 @@
 import { fstatSync } from 'node:fs';
-import type { FileSystem, SyncFileSystem } from '@robustmq/core';
+import type { FileSystem } from '@robustmq/core';
+import type { SyncFileSystem } from '@robustmq/core/internal/runtime';
 import { partsToWrite } from './holes.ts';
 
 /** The part of {@link sparseFileSystem} that runs in a worker thread. */

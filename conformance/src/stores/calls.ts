@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { setTimeout } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { systemClock } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { deadlines, withDeadline } from '../deadline.ts';
 
 /** Shorter than the timeout of a check, whose message does not name the method. */

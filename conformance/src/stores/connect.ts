@@ -3,13 +3,13 @@ import { mkdir } from 'node:fs/promises';
 import {
   type EngineContext,
   type EngineDefinition,
-  lockDirectory,
   nodeFileSystem,
   noopMetrics,
   silentLogger,
   systemClock,
   systemRandom,
 } from '@robustmq/core';
+import { lockDirectory } from '@robustmq/core/internal/runtime';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { call } from './calls.ts';
 import type { Client } from './client.ts';

@@ -1,5 +1,5 @@
 import { systemClock } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { durable, type EngineTrial, moduleOf } from '../check.ts';
 import { diskChecks } from '../faults-os/disk-checks.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout } from 'node:timers/promises';
 import { systemClock } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { type FaultedCalls, interruptions } from '../faults-net/error-replies.ts';
 import { DAMAGED, describeVersion, type Item, METHODS, MISSING, type Series } from '../items/item.ts';
 import { succeeds } from '../items/item-ledger.ts';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { type EngineDefinition, systemRandom } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { MemoryMeta } from '@robustmq/core/testing';
 import {
   type Check,

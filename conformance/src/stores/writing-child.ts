@@ -1,7 +1,7 @@
 /** Writes ever higher versions to the author's store until it is killed, and reports each one that was acknowledged. */
 import { writeSync } from 'node:fs';
 import nodeModule from 'node:module';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { connect, type Target } from './connect.ts';
 
 export interface WriterStart {

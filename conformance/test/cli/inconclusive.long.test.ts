@@ -1,12 +1,14 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { fileURLToPath } from 'node:url';
-import { checks, openWorld, runCheck, settingsOf } from '@robustmq/conformance';
+import { openWorld, settingsOf } from '@robustmq/conformance';
 import memory from '@robustmq/engine-memory';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { command } from '../../src/cli/main.ts';
 import { withTimeout } from '../../src/faults-io/ledger.ts';
+import { checks } from '../../src/promises.ts';
 import { pause } from '../../src/resources.ts';
+import { runCheck } from '../../src/run-check.ts';
 import { emptyFolder, modifiedEngineSource } from './engines.ts';
 
 const HANGS = modifiedEngineSource('', 'engine.list = () => new Promise(() => {});');

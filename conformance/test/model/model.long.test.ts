@@ -1,9 +1,11 @@
-import { checks, openShardWorld, openWorld, runCheck, type ShardHarness } from '@robustmq/conformance';
+import { openShardWorld, openWorld, type ShardHarness } from '@robustmq/conformance';
 import type { EngineDefinition, SegmentWriter, StorageEngine } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import memory from '@robustmq/engine-memory';
 import { expect, test } from 'vitest';
 import { ShardModel } from '../../src/model/shard-model.ts';
+import { checks } from '../../src/promises.ts';
+import { runCheck } from '../../src/run-check.ts';
 import { unfencedEngine } from './unfenced-engine.ts';
 
 const correctEngine = memory as EngineDefinition; // opened with a config that matches its schema

@@ -18,7 +18,7 @@ import {
   type StorageEngine,
   StorageError,
 } from '@robustmq/core';
-import { crc32cSmall } from '@robustmq/core/crc32c';
+import { crc32cSmall } from '@robustmq/core/internal/batch';
 
 /** The bugs that this engine can be given. All concern power cuts or damaged files. */
 export type Fault =

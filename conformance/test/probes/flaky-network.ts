@@ -1,4 +1,4 @@
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 
 /**
  * Injects latency and lost requests or replies between a test engine and its simulated storage. Reproducible from a

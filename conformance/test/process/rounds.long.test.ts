@@ -1,7 +1,9 @@
-import { checks, openWorld, runCheck } from '@robustmq/conformance';
+import { openWorld } from '@robustmq/conformance';
 import type { EngineDefinition } from '@robustmq/core';
 import localFile from '@robustmq/engine-local-file';
 import { expect, test } from 'vitest';
+import { checks } from '../../src/promises.ts';
+import { runCheck } from '../../src/run-check.ts';
 import hasty from './hasty-engine.ts';
 
 const check = checks.find(({ id }) => id === 'SHARD-240');

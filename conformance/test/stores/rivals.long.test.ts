@@ -1,5 +1,6 @@
-import { openServiceWorld, runScorecard } from '@robustmq/conformance';
+import { openServiceWorld } from '@robustmq/conformance';
 import { expect, onTestFinished, test } from 'vitest';
+import { runScorecard } from '../../src/scorecard.ts';
 import httpStore, { objectService } from './http-store.ts';
 import {
   failsForNoReason,

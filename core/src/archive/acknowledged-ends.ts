@@ -1,10 +1,11 @@
 /** A restore cannot notice that the last write-ahead objects of a shard are gone. Only its owner knows its end. */
-import type { Topic } from '../adapter.ts';
+
 import { readChains } from '../chain/read-chains.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import type { Meta } from '../meta/port.ts';
 import { Pace } from '../runtime/async/pace.ts';
 import type { Clock } from '../runtime/world.ts';
+import type { Topic } from '../topic.ts';
 
 const SHARDS_AT_ONCE = 16;
 

@@ -3,10 +3,11 @@
  * instance since the previous document. It lists only copies, whose locations are known as soon as they are stored, so
  * it never waits for the segments of a topic that appends to the instance.
  */
-import type { Topic } from '../adapter.ts';
+
 import type { SegmentRow } from '../chain/chain.ts';
 import { Condition } from '../runtime/async/condition.ts';
 import { Semaphore } from '../runtime/async/semaphore.ts';
+import type { Topic } from '../topic.ts';
 import { locate, sealedRows, shardsOn } from './chains.ts';
 import { type ArchivedSegment, encodeDocument, paginate } from './manifest.ts';
 import { idsOf, type ManifestContents, type ManifestSource, type ShardContents } from './manifest-contents.ts';

@@ -1,6 +1,7 @@
 /** The annotations that travel with an archive, because the brokers would otherwise ignore its records. Pure. */
-import type { Topic } from '../adapter.ts';
+
 import { getTopicHold, holdAnnotations } from '../settings/hold.ts';
+import type { Topic } from '../topic.ts';
 
 /** Which topics have retained messages, which do not take their MQTT name, and which wait for their AMQP queue. */
 const RETAINED = /^(mqtt\.(retained|leaves-name)|queue\.created-for-dead-letters$|robust\.queue-name$)/;

@@ -1,7 +1,8 @@
 /** Where the consumers start that a snapshot lacks, because they were created after its cut. Pure. */
-import type { TopicOverrides } from '../adapter.ts';
+
 import { getTopicHold, holdAnnotations } from '../settings/hold.ts';
 import { mergeOverrides } from '../settings/settings.ts';
+import type { TopicOverrides } from '../topic.ts';
 import { restoreAnnotations, restoredStartOf } from '../topics/restored-start.ts';
 import { claimAnnotations, retainedAnnotations } from './archived-annotations.ts';
 import type { ArchivedTopic } from './manifest.ts';

@@ -2,12 +2,13 @@
  * Remembers which archived topics share a transactional producer. A restore hides a producer's transactions from the
  * first one that any of its topics lacks, so each of these topics is only as far as the slowest.
  */
-import type { Topic } from '../adapter.ts';
+
 import type { EngineInstance } from '../engine/instance.ts';
 import type { StorageProblem } from '../engine/status.ts';
 import { FollowedRows, type FollowedRowsOptions } from '../meta/followed-rows.ts';
 import { rowCodec } from '../meta/row.ts';
 import { formatUnit } from '../runtime/units.ts';
+import type { Topic } from '../topic.ts';
 import { listOfTopics } from '../topics/policy-risks.ts';
 import type { TopicTable } from '../topics/table.ts';
 

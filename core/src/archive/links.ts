@@ -2,11 +2,13 @@
  * Each commit marker names a few other archived shards of its transaction, so that a restore notices a missing part.
  * The shards form a ring: if some markers are lost, one of the remaining ones names a shard that has lost its own.
  */
-import type { Shard, StorageAdapter } from '../adapter.ts';
+
+import type { StorageAdapter } from '../adapter.ts';
 import { type Link, UNKNOWN_END } from '../batch/transactions/control-batch.ts';
 import { Pace } from '../runtime/async/pace.ts';
 import { settlesWithin } from '../runtime/async/timeout.ts';
 import type { Clock } from '../runtime/world.ts';
+import type { Shard } from '../shard.ts';
 
 /** One would do, but retention and compaction remove markers. */
 export const NEXT_SHARDS = 16;

@@ -1,6 +1,5 @@
 /** Collects what the documents of one instance say about topics, shard heads and other archives. */
 import { createHash } from 'node:crypto';
-import type { Topic } from '../adapter.ts';
 import { type HeadRow, NEW_HEAD } from '../chain/chain.ts';
 import type { ArchiveShelf } from '../engine.ts';
 import type { Meta } from '../meta/port.ts';
@@ -9,6 +8,7 @@ import { retentionAnnotations } from '../mirror/ages.ts';
 import type { Clock, Counter, Random } from '../runtime/world.ts';
 import { getTopicHold } from '../settings/hold.ts';
 import { instancesOf } from '../settings/tiers.ts';
+import type { Topic } from '../topic.ts';
 import { topicKey } from '../topics/table.ts';
 import { claimAnnotations, retainedAnnotations } from './archived-annotations.ts';
 import { headsOf, type OpenRow } from './chains.ts';

@@ -3,12 +3,13 @@
  * manifest that may be in the store nor its additions list it, so that a restore finds every segment that they list.
  */
 
-import type { Topic, TopicEvent } from '../adapter.ts';
+import type { TopicEvent } from '../adapter.ts';
 import { type ErrorJson, errorToJson, StorageError } from '../runtime/errors.ts';
 import { splitBySize } from '../runtime/split-by-size.ts';
 import type { Timer } from '../runtime/world.ts';
 import { instancesOf } from '../settings/tiers.ts';
 import { asStorageError } from '../shard/failure.ts';
+import type { Topic } from '../topic.ts';
 import { AdditionsWriter, type FullListing } from './additions-writer.ts';
 import { shardsOn } from './chains.ts';
 import { listKept } from './kept.ts';

@@ -5,12 +5,12 @@
  */
 
 import { crc32c } from '@node-rs/crc32';
-import type { Topic, TopicSettings } from '../adapter.ts';
 import type { AbortedTransaction } from '../batch/transactions/aborted.ts';
 import type { EpochStart, SegmentRow } from '../chain/chain.ts';
 import type { ArchivePlace } from '../engine.ts';
 import { StorageError } from '../runtime/errors.ts';
 import { splitBySize } from '../runtime/split-by-size.ts';
+import type { Topic, TopicSettings } from '../topic.ts';
 
 export interface ArchiveManifest {
   readonly number: number;

@@ -2,7 +2,7 @@
  * Manages a node's archive manifests, with one `ManifestUpdater` for each engine instance whose store can be read
  * without the cluster. A Meta watch on the segment chains notifies the updaters of changes.
  */
-import type { Topic } from '../adapter.ts';
+
 import { firstAppendAt, headCodec, segmentCodec } from '../chain/chain.ts';
 import { REFERENCES } from '../chain/references.ts';
 import type { EngineInstance } from '../engine/instance.ts';
@@ -11,6 +11,7 @@ import type { Meta, MetaEvent } from '../meta/port.ts';
 import { SCHEMA_HEAD } from '../recovery/schema-rows.ts';
 import { isStorageError } from '../runtime/errors.ts';
 import type { Clock, Logger, Metrics, Random } from '../runtime/world.ts';
+import type { Topic } from '../topic.ts';
 import { listOfTopics } from '../topics/policy-risks.ts';
 import type { TopicTable } from '../topics/table.ts';
 import { isCopy } from './additions-writer.ts';

@@ -2,11 +2,12 @@
  * Finds the other archives that hold segments of a topic, such as a tier that was removed from the topic but is not
  * empty yet. A manifest names them, because a reader without the cluster cannot derive them from the topic's settings.
  */
-import type { Topic } from '../adapter.ts';
+
 import { segmentCodec } from '../chain/chain.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { archiveTiers } from '../settings/tiers.ts';
+import type { Topic } from '../topic.ts';
 import { isListed } from './chains.ts';
 
 interface Scan {

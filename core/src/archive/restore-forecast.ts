@@ -1,11 +1,12 @@
 /** Runs a dry run of a restore on a live cluster's stores, and compares it with Meta. See decision 101. */
-import type { Topic } from '../adapter.ts';
+
 import { firstAppendAt, segmentCodec } from '../chain/chain.ts';
 import type { ArchiveReader } from '../engine.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { isStorageError, RobustError } from '../runtime/errors.ts';
 import type { Logger, Random } from '../runtime/world.ts';
 import { instancesOf } from '../settings/tiers.ts';
+import type { Topic } from '../topic.ts';
 import type { TopicTable } from '../topics/table.ts';
 import { acknowledgedEnds, type EndsOptions } from './acknowledged-ends.ts';
 import { isCopy } from './additions-writer.ts';

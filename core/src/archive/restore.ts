@@ -5,7 +5,6 @@
  * delete the marker. A node refuses to start while the marker exists.
  */
 
-import { NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
 import { liveKey } from '../chain/chain.ts';
 import type { ArchiveReader } from '../engine.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
@@ -23,6 +22,7 @@ import type { TopicPolicy } from '../settings/policy.ts';
 import { mergeOverrides, resolveSettings } from '../settings/settings.ts';
 import { NO_TABLE, TABLE_DIRECTORY } from '../settings/tables/settings.ts';
 import { usableColderTiers } from '../settings/tiers.ts';
+import { NO_ARCHIVE, type TopicSettings } from '../topic.ts';
 import { restoreAnnotations, restoreTimeAnnotation } from '../topics/restored-start.ts';
 import { type TopicRow, topicCodec, topicKey } from '../topics/table.ts';
 import { withAppendedSegments } from './appended-segments.ts';

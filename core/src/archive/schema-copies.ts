@@ -1,4 +1,3 @@
-import type { Topic } from '../adapter.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import type { ArchiveReader } from '../engine.ts';
 import type { Meta } from '../meta/port.ts';
@@ -6,6 +5,7 @@ import { SCHEMA_HEAD } from '../recovery/schema-rows.ts';
 import type { Clock, Timer } from '../runtime/world.ts';
 import { instancesOf } from '../settings/tiers.ts';
 import { unlessDamaged } from '../shard/read/readable.ts';
+import type { Topic } from '../topic.ts';
 import { Allowance } from './allowance.ts';
 import { encodeSchemas, readSchemas } from './archived-schemas.ts';
 

@@ -1,11 +1,11 @@
 /** Archiving status for operators and metrics: segments that are waiting, being moved or archived. */
 
-import { NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
 import type { SegmentRow } from '../chain/chain.ts';
 import { type ErrorJson, errorToJson } from '../runtime/errors.ts';
 import type { Metrics } from '../runtime/world.ts';
 import { archiveTiers } from '../settings/tiers.ts';
 import type { ShardLog } from '../shard/log.ts';
+import { NO_ARCHIVE, type TopicSettings } from '../topic.ts';
 import type { ManifestStatus } from './manifest-updater.ts';
 import { Moves, type Moving } from './moves/moves.ts';
 import { dueMove, scheduleOf } from './moves/tiering.ts';

@@ -2,13 +2,14 @@
  * For topics with `archive.within`: tracks the records that a restore from the archive would miss. It works from Meta
  * alone, so every node reports all shards, including those that are not open or whose owner is down.
  */
-import type { Topic } from '../adapter.ts';
+
 import { firstAppendAt, type SegmentRow, segmentCodec } from '../chain/chain.ts';
 import type { StorageProblem } from '../engine/status.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { formatUnit } from '../runtime/units.ts';
 import type { Clock } from '../runtime/world.ts';
+import type { Topic } from '../topic.ts';
 import { listOfTopics } from '../topics/policy-risks.ts';
 import { manifestKey, manifestRowCodec } from './manifest-row.ts';
 import type { UnlistedStatus } from './unlisted-status.ts';

@@ -1,8 +1,9 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { Topic, TopicEvent } from '../adapter.ts';
+import type { TopicEvent } from '../adapter.ts';
 import { Condition } from '../runtime/async/condition.ts';
 import type { Clock } from '../runtime/world.ts';
 import { getTopicHold } from '../settings/hold.ts';
+import type { Topic } from '../topic.ts';
 import { Allowance } from './allowance.ts';
 
 /** Changes of topics that a restore must not miss, such as a deletion. They get a manifest ahead of the schedule. */

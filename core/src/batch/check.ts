@@ -1,6 +1,6 @@
 import { crc32c } from '@node-rs/crc32';
-import { crc32cSmall } from '../crc32c.ts';
 import { StorageError } from '../runtime/errors.ts';
+import { crc32cSmall } from './crc32c.ts';
 import {
   BATCH_HEADER_BYTES,
   BATCH_LOG_OVERHEAD,

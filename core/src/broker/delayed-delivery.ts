@@ -2,8 +2,10 @@
  * Delayed delivery: one service per node, onto which each protocol maps its own feature. See
  * docs/reference/features/delayed-messages.md.
  */
-import type { Shard, Topic } from '../adapter.ts';
+
 import type { RecordToWrite } from '../batch/record-types.ts';
+import type { Shard } from '../shard.ts';
+import type { Topic } from '../topic.ts';
 import type { Principal } from './access.ts';
 
 /** When a message is delivered. A time in the past means immediately. */

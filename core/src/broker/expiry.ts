@@ -2,8 +2,9 @@
  * When a record expires: one rule for every protocol, for queues and for compaction.
  * docs/reference/protocols/records.md is the specification.
  */
-import type { TopicSettings } from '../adapter.ts';
+
 import type { RecordToWrite } from '../batch/record-types.ts';
+import type { TopicSettings } from '../topic.ts';
 
 /** The headers that set a record's own expiry. Their values are decimal integers. */
 export const EXPIRY_HEADERS = {

@@ -25,6 +25,3 @@ export interface HttpResponse {
   /** Sent as JSON. */
   readonly body?: object;
 }
-
-/** @deprecated Use {@link HttpResponse}. */
-export type HttpAnswer = HttpResponse;

@@ -1,4 +1,4 @@
-import type { ShardOffsets } from '../adapter.ts';
+import type { ShardOffsets } from '../shard.ts';
 
 /**
  * The lag of a reader at `offset`: the number of committed offsets from there on, excluding gaps. 0 if the reader is

@@ -1,7 +1,8 @@
 /** Validates records against their topic's schemas. The node implements it, and every write path calls it. */
-import type { Topic } from '../adapter.ts';
-import type { RecordToWrite } from '../batch.ts';
+
+import type { RecordToWrite } from '../batch/record-types.ts';
 import { StorageError } from '../runtime/errors.ts';
+import type { Topic } from '../topic.ts';
 import type { Principal } from './access.ts';
 
 export interface SchemaCheck {

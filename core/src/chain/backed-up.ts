@@ -6,11 +6,11 @@
  *     cluster/backed-up/<topic id>    the retentions that the kept backups know
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { TopicSettings } from '../adapter.ts';
 import type { Meta } from '../meta/port.ts';
 import { type MetaWriter, type Put, putAll } from '../meta/put-all.ts';
 import { rowCodec } from '../meta/row.ts';
 import { rowsOf } from '../meta/rows-of.ts';
+import type { TopicSettings } from '../topic.ts';
 
 const KEY = 'cluster/backed-up';
 

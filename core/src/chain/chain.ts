@@ -6,7 +6,6 @@
  *     copy/<topic id>/<shard>/<seq>       intent to write a segment copy; swept if it never joins the chain
  */
 
-import type { SegmentInfo } from '../adapter.ts';
 import { headerDigest } from '../batch/check.ts';
 import type { BatchHeader } from '../batch/header.ts';
 import { RecordCursor } from '../batch/records-cursor.ts';
@@ -14,6 +13,7 @@ import type { AbortedTransaction, BegunTransaction } from '../batch/transactions
 import { hasLinks } from '../batch/transactions/control-batch.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { countWhile } from '../runtime/search.ts';
+import type { SegmentInfo } from '../shard.ts';
 
 export interface HeadRow {
   readonly epoch: number;

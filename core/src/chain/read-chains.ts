@@ -1,7 +1,8 @@
 /** Reads the rows of some shards of a topic from Meta, at a cost that follows the number of those shards. */
-import type { Topic } from '../adapter.ts';
+
 import type { Meta, MetaEntry } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
+import type { Topic } from '../topic.ts';
 import { chainPrefix, type HeadRow, headCodec, headKey, NEW_HEAD, type SegmentRow, segmentCodec } from './chain.ts';
 
 /** A request to Meta costs about as much as listing the rows of this many shards. */

@@ -1,4 +1,4 @@
-import type { ShardOffsets } from '../adapter.ts';
+import type { ShardOffsets } from '../shard.ts';
 
 /**
  * The offset from which retention has deleted nothing. It is the log start, unless single expired records stay for a

@@ -3,10 +3,11 @@
  * the others, and some out of a zone that has more than its share of a topic. A shard whose records are on its owner's
  * disk is not moved.
  */
-import type { Topic } from '../adapter.ts';
+
 import type { Cluster } from '../membership/cluster.ts';
 import { shardName } from '../membership/rows.ts';
 import type { MetaGuard } from '../meta/port.ts';
+import type { Topic } from '../topic.ts';
 import { planFirstShare } from './first-share.ts';
 import type { ScanOptions } from './only-copies.ts';
 import { Placement } from './placement.ts';

@@ -2,7 +2,7 @@
  * Gives the shards of a stopping node to other brokers while it still serves. A shard is then unavailable only while
  * its own batch is sealed, instead of until the node has sealed all of them and the controller has reassigned them.
  */
-import type { Topic } from '../adapter.ts';
+
 import type { Cluster } from '../membership/cluster.ts';
 import { notOwner } from '../membership/errors.ts';
 import { type OwnerRow, shardName } from '../membership/rows.ts';
@@ -12,6 +12,7 @@ import { splitBySize } from '../runtime/split-by-size.ts';
 import { instancesOf } from '../settings/tiers.ts';
 import { diskOf, type ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
+import type { Topic } from '../topic.ts';
 import { Placement } from './placement.ts';
 
 /** Each shard takes a guard and a row in its batch's commit. */

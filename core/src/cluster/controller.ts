@@ -6,7 +6,7 @@
  * round examines all topics only after a node has changed. Otherwise it examines those whose settings or owners have
  * changed.
  */
-import type { Topic } from '../adapter.ts';
+
 import { hasRole } from '../broker/roles.ts';
 import { headKey, isUnsealed, type SegmentRow } from '../chain/chain.ts';
 import { readChains, readHeads } from '../chain/read-chains.ts';
@@ -23,6 +23,7 @@ import {
 import { META_LIMITS, type MetaGuard } from '../meta/port.ts';
 import { Pace } from '../runtime/async/pace.ts';
 import type { Counter, Logger, Metrics, Random } from '../runtime/world.ts';
+import type { Topic } from '../topic.ts';
 import type { Balancer } from './balancer.ts';
 import { DEFAULT_FAILURE_TIMEOUT_MS } from './health/failure-timeout.ts';
 import type { ScanOptions } from './only-copies.ts';

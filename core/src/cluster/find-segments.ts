@@ -1,8 +1,8 @@
-import type { Topic } from '../adapter.ts';
 import { type SegmentRow, segmentCodec, segmentIdPrefix, segmentKey, topicKeyOfSegment } from '../chain/chain.ts';
 import { readChains } from '../chain/read-chains.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { Pace } from '../runtime/async/pace.ts';
+import type { Topic } from '../topic.ts';
 import { type ScanOptions, type StoredSegment, storedSegment } from './only-copies.ts';
 
 /** Number of topics whose chains are read concurrently. */

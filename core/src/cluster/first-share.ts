@@ -1,4 +1,4 @@
-import type { Topic } from '../adapter.ts';
+import type { Topic } from '../topic.ts';
 import type { Placement } from './placement.ts';
 
 export interface ShareOptions {

@@ -1,4 +1,6 @@
-import type { Shard, ShardFollower, Topic } from '../adapter.ts';
+import type { ShardFollower } from '../adapter.ts';
+import type { Shard } from '../shard.ts';
+import type { Topic } from '../topic.ts';
 
 export interface HandoverFollower extends ShardFollower {
   /** A planned move waits for this, so it must end soon and never reject. `lost` follows, or `gained` if it fails. */

@@ -8,7 +8,6 @@
  *        +---------+  not applied or outcome unknown: resent in order once nothing is in flight
  */
 
-import type { AppendResult } from '../adapter.ts';
 import { checkBatch, writeCrc } from '../batch/check.ts';
 import { patchProducer } from '../batch/header.ts';
 import { type AppendLink, brokenLinkError, isLinkBroken } from '../broker/pipelining.ts';
@@ -20,6 +19,7 @@ import type { Clock } from '../runtime/world.ts';
 import type { ShardCounters } from '../shard/environment.ts';
 import { asStorageError } from '../shard/failure.ts';
 import { REMEMBERED_BATCHES } from '../shard/state/producer.ts';
+import type { AppendResult } from '../shard.ts';
 
 /** Bytes per shard that this node may have queued or in flight. */
 const WINDOW_BYTES = 4 * 1024 * 1024;

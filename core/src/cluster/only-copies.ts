@@ -1,5 +1,5 @@
 /** Finds records that are stored on one node's own disk, or in its memory, and nowhere else. */
-import type { Topic } from '../adapter.ts';
+
 import { hasRole, type NodeTraits } from '../broker/roles.ts';
 import { chainPrefix, type SegmentRow, segmentCodec } from '../chain/chain.ts';
 import type { EngineInstance } from '../engine/instance.ts';
@@ -9,6 +9,7 @@ import { rowsOf } from '../meta/rows-of.ts';
 import { Pace } from '../runtime/async/pace.ts';
 import { RobustError } from '../runtime/errors.ts';
 import type { Clock } from '../runtime/world.ts';
+import type { Topic } from '../topic.ts';
 
 /** Maximum number of topics that a message names. */
 const MAX_NAMED_TOPICS = 5;

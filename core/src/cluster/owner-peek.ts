@@ -1,5 +1,5 @@
-import type { Shard } from '../adapter.ts';
 import { instanceAt, isOpeningHere } from '../shard/read/peek.ts';
+import type { Shard } from '../shard.ts';
 import { RoutedShard } from './routed-shard.ts';
 
 /** What a shard's owner knows without waiting for a store. */

@@ -1,6 +1,6 @@
-import type { Topic } from '../adapter.ts';
 import type { Cluster } from '../membership/cluster.ts';
 import { parseShardName } from '../membership/rows.ts';
+import type { Topic } from '../topic.ts';
 
 /** The imbalance in shards that is accepted to prefer one of several zones that have room for a shard. */
 const ZONE_SLACK = 4;

@@ -1,7 +1,8 @@
 /** A group of nodes, enough of which must be running for the cluster to serve. */
-import type { Topic } from '../adapter.ts';
+
 import { countMachines, hasRole, type RegisteredNode } from '../broker/roles.ts';
 import type { EngineInstance } from '../engine/instance.ts';
+import type { Topic } from '../topic.ts';
 
 export interface Quorum {
   /** What needs the quorum, worded as the subject of a sentence. */

@@ -2,7 +2,7 @@
  * The shards in use on this node. They are created on first use, opened and closed as their owner changes, and
  * announced to followers.
  */
-import type { ShardFollower, ShardOwner, Topic, TopicEvent } from '../adapter.ts';
+import type { ShardFollower, ShardOwner, TopicEvent } from '../adapter.ts';
 import { readStoredEpochs } from '../chain/stored-epochs.ts';
 import { notOwner, ownerDown, ownerUnknown } from '../membership/errors.ts';
 import { Pace } from '../runtime/async/pace.ts';
@@ -10,6 +10,7 @@ import { StorageError } from '../runtime/errors.ts';
 import { type HandoverListener, ShardLog } from '../shard/log.ts';
 import type { LogEnvironment } from '../shard/log-parts.ts';
 import { LogShard } from '../shard/shard.ts';
+import type { Topic } from '../topic.ts';
 import { unknownTopic } from '../topics/changes.ts';
 import type { TopicTable } from '../topics/table.ts';
 import { Followers } from './followers.ts';

@@ -1,10 +1,10 @@
-import type { TopicSettings } from '../adapter.ts';
 import type { NodeRole } from '../broker/roles.ts';
 import type { BrokerDefinition } from '../broker.ts';
 import type { EngineDefinition } from '../engine.ts';
 import type { RestoreCheck } from '../runtime/fs/directory-marker.ts';
 import type { TopicPolicy } from '../settings/policy.ts';
 import type { StorageTuning } from '../shard/options.ts';
+import type { TopicSettings } from '../topic.ts';
 import type { AccessValues } from './access-schema.ts';
 import type { ClusterValues } from './cluster-schema.ts';
 import type { Draft } from './draft.ts';

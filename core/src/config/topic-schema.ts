@@ -1,4 +1,3 @@
-import { NO_ARCHIVE } from '../adapter.ts';
 import type { JsonSchema } from '../runtime/json-schema.ts';
 import {
   DEFAULT_DELETE_RETENTION_MS,
@@ -9,6 +8,7 @@ import {
 import { MAX_TABLE_EVERY_MS, MIN_TABLE_EVERY_MS } from '../settings/tables/settings.ts';
 import { DEFAULT_KEEP_LOCAL_MS, MAX_COLDER_TIERS } from '../settings/tiers.ts';
 import { BUILT_IN_RETENTION_MS } from '../settings/written-retention.ts';
+import { NO_ARCHIVE } from '../topic.ts';
 import { duration, orNever, section, size } from './schema-builders.ts';
 
 /**

@@ -3,22 +3,22 @@
  * them, and converts every failure to a typed error. An engine can therefore stay a small driver, and the contract
  * holds even where the engine is careless.
  */
-import type {
-  ArchiveShelf,
-  CreateOptions,
-  EngineDefinition,
-  EngineErasure,
-  EngineReplication,
-  IngestOptions,
-  IngestResult,
-  MaintainOptions,
-  Recovered,
-  SegmentCheckpoint,
-  SegmentReader,
-  SegmentWriter,
-  StorageEngine,
+import {
+  type ArchiveShelf,
+  type CreateOptions,
+  type EngineDefinition,
+  type EngineErasure,
+  type EngineReplication,
+  type IngestOptions,
+  type IngestResult,
+  MAX_STATE_BYTES,
+  type MaintainOptions,
+  type Recovered,
+  type SegmentCheckpoint,
+  type SegmentReader,
+  type SegmentWriter,
+  type StorageEngine,
 } from '../engine.ts';
-import { MAX_STATE_BYTES } from '../engine.ts';
 import { StorageError } from '../runtime/errors.ts';
 import {
   checkCount,

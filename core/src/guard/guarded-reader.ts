@@ -1,5 +1,10 @@
-import type { SegmentOffsets, SegmentRead, SegmentReader, SegmentState } from '../engine.ts';
-import { MAX_STATE_BYTES } from '../engine.ts';
+import {
+  MAX_STATE_BYTES,
+  type SegmentOffsets,
+  type SegmentRead,
+  type SegmentReader,
+  type SegmentState,
+} from '../engine.ts';
 import { StorageError } from '../runtime/errors.ts';
 import { checkCount, checkOffset, invalid } from './arguments.ts';
 import type { GuardContext } from './guard-context.ts';

@@ -1,17 +1,34 @@
-/** Scheduled snapshots, for the server. Not public API. */
+/** Snapshots, which a node loads only when it takes or restores one. Not public API. */
 
-export { allSnapshotsIn, around, describingClusters, lastSnapshot } from '../snapshot/catalog.ts';
+export {
+  allSnapshotsIn,
+  around,
+  describingClusters,
+  folderOf,
+  foldersIn,
+  lastSnapshot,
+  onlyFolder,
+  snapshotsIn,
+} from '../snapshot/catalog.ts';
 export { discardingInstance, dryRunSnapshot, readOnlyStore } from '../snapshot/dry-run.ts';
-export { timeOfName } from '../snapshot/format.ts';
+export { SnapshotFolder } from '../snapshot/folder.ts';
+export { type SnapshotManifest, timeOfName } from '../snapshot/format.ts';
 export type { ArchiveTier } from '../snapshot/live-archives.ts';
 export { type ChosenSnapshot, newestSnapshot } from '../snapshot/origin.ts';
-export { surplusSnapshots } from '../snapshot/prune.ts';
-export { CLOCK_SKEW_MS } from '../snapshot/restore.ts';
+export { pruneSnapshots, surplusSnapshots } from '../snapshot/prune.ts';
+export {
+  CLOCK_SKEW_MS,
+  notEmpty,
+  type RestoreSnapshotOptions,
+  restoreSnapshot,
+  type TopicRestored,
+} from '../snapshot/restore.ts';
 export type { Continuation } from '../snapshot/restore-archives.ts';
 export type { Unrestored } from '../snapshot/restore-plan.ts';
 export type { ScheduleRow } from '../snapshot/scheduled/row.ts';
 export { SnapshotSchedule } from '../snapshot/scheduled/schedule.ts';
 export type { TableRestore, TableRestored } from '../snapshot/table-rows.ts';
+export { type TakeOptions, type TakeProgress, takeSnapshot } from '../snapshot/take.ts';
 export { chooseSnapshot } from '../snapshot/topic/choose.ts';
 export { type Copies, type CopySearch, copiesOf } from '../snapshot/topic/copies.ts';
 export {
@@ -26,4 +43,4 @@ export {
 export type { TopicRestore } from '../snapshot/topic/restore-row.ts';
 export { savedRecords, savedRows } from '../snapshot/topic/saved-state.ts';
 export { TopicRestores } from '../snapshot/topic/topic-restores.ts';
-export { isDamageRecorded } from '../snapshot/verify.ts';
+export { isDamageRecorded, verifySnapshot } from '../snapshot/verify.ts';

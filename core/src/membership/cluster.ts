@@ -1,5 +1,5 @@
 /** This node's view of the other nodes and of shard ownership. It follows Meta and lags by the delay of a watch. */
-import type { ClusterNode, Topic } from '../adapter.ts';
+import type { ClusterNode } from '../adapter.ts';
 import {
   hasRole,
   type Impairment,
@@ -14,6 +14,7 @@ import type { Meta, MetaGuard } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import type { Clock, Logger, Random } from '../runtime/world.ts';
 import { instancesOf } from '../settings/tiers.ts';
+import type { Topic } from '../topic.ts';
 import { wasDisposed } from './disposable-rows.ts';
 import { LocalSegments } from './local-segments.ts';
 import { localInstanceOf } from './local-topics.ts';

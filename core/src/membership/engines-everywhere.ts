@@ -1,6 +1,6 @@
-import type { TopicOverrides } from '../adapter.ts';
 import { StorageError } from '../runtime/errors.ts';
 import { namedInstances } from '../settings/settings.ts';
+import type { TopicOverrides } from '../topic.ts';
 import type { Cluster } from './cluster.ts';
 
 /**

@@ -1,11 +1,11 @@
 /** Keeps the records of node-local engines off disposable brokers, whose disks may vanish at any time. */
 
-import type { TopicSettings } from '../adapter.ts';
 import { hasRole, type RegisteredNode } from '../broker/roles.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import type { Meta } from '../meta/port.ts';
 import { StorageError } from '../runtime/errors.ts';
 import { instancesOf } from '../settings/tiers.ts';
+import type { TopicSettings } from '../topic.ts';
 import { readDisposableIds } from './disposable-rows.ts';
 
 const HINT = 'Use an engine that all nodes reach, such as the journal or S3, or add a broker without node.disposable';

@@ -1,5 +1,7 @@
-import type { Shard, StorageAdapter, Topic } from '../adapter.ts';
+import type { StorageAdapter } from '../adapter.ts';
 import type { SegmentReader } from '../engine.ts';
+import type { Shard } from '../shard.ts';
+import type { Topic } from '../topic.ts';
 
 /**
  * The operations that a node offers to other nodes. It serves the shards it owns and rejects calls for others. It never

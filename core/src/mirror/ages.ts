@@ -1,12 +1,13 @@
 /** The age of copied records. Kafka counts it from their timestamps, and a source of ours from their arrival. */
-import type { Topic } from '../adapter.ts';
+
 import type { BatchHeader } from '../batch/header.ts';
+import type { TopicMirror } from '../broker/mirrored.ts';
 import type { SegmentRow } from '../chain/chain.ts';
 import type { ChainView } from '../shard/chain-view.ts';
 import type { Arrival } from '../shard/features.ts';
 import { bytesOf } from '../shard/upkeep/grouping.ts';
+import type { Topic } from '../topic.ts';
 import { hasOwnRetentionTime } from '../topics/mirrored/settings.ts';
-import type { TopicMirror } from '../topics/mirrored/state.ts';
 
 /** On a former mirror that was restored from an archive: wall time in ms. */
 const RETAINED_SINCE = 'robust.retained-since';

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { nextOffset } from '../batch/header.ts';
 import { type BegunTransaction, MAX_ABORTED } from '../batch/transactions/aborted.ts';
+import type { MirrorPosition } from '../broker/mirrored.ts';
 import type { HeadRow, MirrorHead } from '../chain/chain.ts';
 import { checkOffset } from '../guard/arguments.ts';
 import { timeToStore } from '../runtime/deletion-clock.ts';
@@ -11,7 +12,6 @@ import type { LogParts } from '../shard/log-parts.ts';
 import { AppendEntry } from '../shard/write/append-entry.ts';
 import { AppendPromise } from '../shard/write/append-listener.ts';
 import { checkMirrorEngines } from '../topics/mirrored/refusal.ts';
-import type { MirrorPosition } from '../topics/mirrored/state.ts';
 import { CopyDates } from './ages.ts';
 import { type CopiedBatch, checkCopies, epochsWith, isDense, piecesOf } from './copied-batches.ts';
 import { LogEnd } from './log-end.ts';

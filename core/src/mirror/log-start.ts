@@ -1,5 +1,5 @@
 /** Deletes what a mirror's source has deleted. Like the built-in retention, that waits for durable readers. */
-import type { Topic } from '../adapter.ts';
+
 import { deletionTime } from '../runtime/deletion-clock.ts';
 import { getTopicHold } from '../settings/hold.ts';
 import type { LogView } from '../shard/log-view.ts';
@@ -8,6 +8,7 @@ import { type Claim, UNKNOWN_READERS } from '../shard/readers/claims.ts';
 import type { Readers } from '../shard/readers/readers.ts';
 import { pinsOn, rowsPastRetention } from '../shard/upkeep/pinned.ts';
 import { trimTo } from '../shard/upkeep/retention.ts';
+import type { Topic } from '../topic.ts';
 import { followsLogStart } from '../topics/mirrored/settings.ts';
 
 /** Trims up to the slowest reader. Retention takes care of the segments from there on (`upkeep/owed.ts`). */

@@ -1,5 +1,15 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { Shard, StorageAdapter, Topic } from '../adapter.ts';
+import type { StorageAdapter } from '../adapter.ts';
+import type {
+  MirrorOrigin,
+  MirrorPosition,
+  MirrorPromotion,
+  MirrorRow,
+  MirrorStop,
+  SkippedRange,
+  SourceDetails,
+  SourceSettings,
+} from '../broker/mirrored.ts';
 import type { HeadRow, MirrorHead } from '../chain/chain.ts';
 import { CHAINS, headCodec, headKey } from '../chain/chain.ts';
 import type { Shards } from '../cluster/shards.ts';
@@ -12,20 +22,10 @@ import { maxBatchBytesOf } from '../settings/tiers.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { CopyOptions } from '../shard/features.ts';
 import type { ShardLog } from '../shard/log.ts';
+import type { Shard } from '../shard.ts';
+import type { Topic } from '../topic.ts';
 import type { TopicChanges } from '../topics/changes.ts';
 import { rememberCompaction } from '../topics/mirrored/settings.ts';
-import type {
-  MirrorOrigin,
-  MirrorPosition,
-  MirrorPromotion,
-  MirrorRow,
-  MirrorStop,
-  Promoted,
-  SkippedRange,
-  SourceDetails,
-  SourceSettings,
-  TopicMirror,
-} from '../topics/mirrored/state.ts';
 import { retiredKey, type TopicTable, topicCodec } from '../topics/table.ts';
 import { Copier } from './copier.ts';
 import { slowestReader, trimAsSource } from './log-start.ts';
@@ -33,15 +33,6 @@ import { promotedRow } from './promoted-row.ts';
 import { uncopiedState } from './uncopied-state.ts';
 
 // Not public API. Members that are marked as internal would be hidden from our other packages too.
-declare module '../topic.ts' {
-  interface Topic {
-    /** Set while the topic is a read-only copy of a topic in another cluster. */
-    readonly mirror?: TopicMirror;
-    /** Set if the topic was a mirror. */
-    readonly promoted?: Promoted;
-  }
-}
-
 declare module '../shard.ts' {
   interface Shard {
     /**

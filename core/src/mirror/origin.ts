@@ -1,7 +1,8 @@
 /** The rules by which the shards of mirrors, and of former mirrors, differ from others. */
-import type { Topic } from '../adapter.ts';
+
 import { StorageError } from '../runtime/errors.ts';
 import type { Origin } from '../shard/features.ts';
+import type { Topic } from '../topic.ts';
 import { mirrorRefusal } from '../topics/mirrored/refusal.ts';
 import { appliedRetention, ownRetention, UNLIMITED } from '../topics/mirrored/settings.ts';
 import { arrivedAt } from '../topics/restored-start.ts';

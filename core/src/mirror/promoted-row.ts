@@ -1,9 +1,9 @@
-import type { TopicSettings } from '../adapter.ts';
+import type { TopicMirror } from '../broker/mirrored.ts';
 import type { MirrorHead } from '../chain/chain.ts';
 import { getTopicHold, holdAnnotations } from '../settings/hold.ts';
 import { mergeOverrides } from '../settings/settings.ts';
+import type { TopicSettings } from '../topic.ts';
 import { appliedRetention, hasOwnRetentionTime } from '../topics/mirrored/settings.ts';
-import type { TopicMirror } from '../topics/mirrored/state.ts';
 import type { TopicRow } from '../topics/table.ts';
 import { datedSince } from './ages.ts';
 

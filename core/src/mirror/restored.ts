@@ -1,4 +1,4 @@
-import type { MirrorRow, MirrorStop } from '../topics/mirrored/state.ts';
+import type { MirrorRow, MirrorStop } from '../broker/mirrored.ts';
 
 const RESTORED: MirrorStop = {
   cause: 'restored',

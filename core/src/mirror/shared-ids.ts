@@ -1,8 +1,8 @@
-import type { AppendResult, Shard } from '../adapter.ts';
 import { isLogAppendTime, readHeader } from '../batch/header.ts';
 import { decodeRecordsAsync } from '../batch/records.ts';
 import { hasSameContent } from '../batch/same-content.ts';
 import { isStorageError, StorageError } from '../runtime/errors.ts';
+import type { AppendResult, Shard } from '../shard.ts';
 import { MIN_JUMP } from '../topics/producer-ids.ts';
 
 /**

@@ -1,9 +1,10 @@
 /** The source's side: the aborts that a mirror can find neither by a marker nor by a hole in the log. */
-import type { Shard } from '../adapter.ts';
+
 import { type BatchHeader, isControl } from '../batch/header.ts';
 import { AbortedIndex, abortedIn } from '../batch/transactions/aborted.ts';
 import { endingOf } from '../batch/transactions/control-batch.ts';
 import { LogShard } from '../shard/shard.ts';
+import type { Shard } from '../shard.ts';
 
 export interface UnmarkedAborts {
   /** In offset order. The producer's open transaction is aborted just before `offset`. */

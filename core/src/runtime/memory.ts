@@ -50,11 +50,6 @@ export class MemoryShare {
     return this.#released.wait();
   }
 
-  /** @deprecated Use {@link waitForCapacity}. */
-  room(bytes = 1): Promise<void> {
-    return this.waitForCapacity(bytes);
-  }
-
   give(bytes: number): void {
     if (bytes > this.#used) throw new Error(`memory share ${this.name}: ${bytes} bytes given back, ${this.#used} held`);
     this.#used -= bytes;

@@ -1,6 +1,6 @@
 /** Compares the settings of a restored topic with those that it had. */
 import { isDeepStrictEqual } from 'node:util';
-import type { TopicSettings } from '../adapter.ts';
+import type { TopicSettings } from '../topic.ts';
 import { INSTANCE_SETTINGS, valueAt } from './settings.ts';
 
 /** A setting that a restore could not keep. */

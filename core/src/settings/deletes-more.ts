@@ -1,6 +1,7 @@
 /** Says what a change of settings deletes. Confirmations, snapshots and changes of the rules all go by this. */
-import type { Topic, TopicSettings } from '../adapter.ts';
+
 import type { Unit } from '../runtime/units.ts';
+import type { Topic, TopicSettings } from '../topic.ts';
 import { valueAt } from './settings.ts';
 import { tableSettingsOf } from './tables/settings.ts';
 import { isRetentionWritten } from './written-retention.ts';

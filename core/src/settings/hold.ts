@@ -1,4 +1,6 @@
-import type { Shard, StorageAdapter, Topic, TopicSettings } from '../adapter.ts';
+import type { StorageAdapter } from '../adapter.ts';
+import type { Shard } from '../shard.ts';
+import type { Topic, TopicSettings } from '../topic.ts';
 import { TABLE_HOLD, tableSettingsOf } from './tables/settings.ts';
 
 const ANNOTATION = 'robust.hold';

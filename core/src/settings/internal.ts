@@ -1,7 +1,8 @@
 /** Topics in which brokers keep their own state. */
-import { NO_ARCHIVE, type Topic, type TopicOverrides } from '../adapter.ts';
+
 import { ALL_INTERNAL_TOPICS, type InternalTopic, isHeldTopic } from '../broker/internal-names.ts';
 import type { EngineInstance } from '../engine/instance.ts';
+import { NO_ARCHIVE, type Topic, type TopicOverrides } from '../topic.ts';
 
 /** The names of Kafka's own internal topics. They are reserved, because tools treat them as internal. */
 const KAFKA_INTERNAL_TOPICS = ['__consumer_offsets', '__transaction_state'];

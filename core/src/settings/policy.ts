@@ -1,4 +1,4 @@
-import type { TopicOverrides, TopicSettings } from '../adapter.ts';
+import type { TopicOverrides, TopicSettings } from '../topic.ts';
 
 /**
  * The topic rules and defaults from the configuration. The first matching rule overrides `defaults`, setting by

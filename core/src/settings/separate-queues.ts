@@ -2,7 +2,7 @@
  * An AMQP queue that may not use the topic of its name is stored in a separate one. The configuration knows that topic
  * by the queue's name too.
  */
-import type { TopicOverrides } from '../adapter.ts';
+import type { TopicOverrides } from '../topic.ts';
 
 export const SEPARATE_QUEUE_PREFIX = 'amqp-.';
 

@@ -3,7 +3,7 @@
  * which override the cluster defaults.
  */
 
-import { NO_ARCHIVE, type TopicOverrides, type TopicSettings } from '../adapter.ts';
+import { NO_ARCHIVE, type TopicOverrides, type TopicSettings } from '../topic.ts';
 import { isInternal } from './internal.ts';
 import { DEFAULT_MESSAGE_BYTES, type TopicPolicy, type TopicRule } from './policy.ts';
 import { queueOfSeparateTopic } from './separate-queues.ts';

@@ -1,7 +1,8 @@
 /** A topic's archive tiers: `archive.to`, followed by the colder ones in `archive.tiers`. */
-import { type ArchiveTier, NO_ARCHIVE, type Topic, type TopicSettings } from '../adapter.ts';
+
 import { type EngineInstance, isWeaker } from '../engine/instance.ts';
 import { formatUnit } from '../runtime/units.ts';
+import { type ArchiveTier, NO_ARCHIVE, type Topic, type TopicSettings } from '../topic.ts';
 
 /** The maximum length of `archive.tiers`. */
 export const MAX_COLDER_TIERS = 4;

@@ -1,4 +1,4 @@
-import type { Topic, TopicSettings } from '../adapter.ts';
+import type { Topic, TopicSettings } from '../topic.ts';
 
 /** Seven days. It waits for durable readers, unlike a retention that somebody has written. */
 export const BUILT_IN_RETENTION_MS = 604_800_000;

@@ -1,5 +1,5 @@
-import type { ShardOffsets } from '../adapter.ts';
 import { liveSegments, type SegmentRow } from '../chain/chain.ts';
+import type { ShardOffsets } from '../shard.ts';
 import type { ChainChange } from './chain-store.ts';
 
 /** The in-memory chain of a shard, without the open segment. Only this class changes it, in step with Meta. */

@@ -1,5 +1,5 @@
-import type { Topic } from '../adapter.ts';
 import type { SegmentRow } from '../chain/chain.ts';
+import type { Topic } from '../topic.ts';
 import type { ChainChange, ChainStore } from './chain-store.ts';
 import type { StorageOptions } from './options.ts';
 import type { OpenSegment } from './write/open-segment.ts';

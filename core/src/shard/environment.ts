@@ -1,4 +1,3 @@
-import type { Topic } from '../adapter.ts';
 import type { SegmentRow } from '../chain/chain.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import type { SegmentReader } from '../engine.ts';
@@ -9,6 +8,7 @@ import type { Meta } from '../meta/port.ts';
 import { StorageError } from '../runtime/errors.ts';
 import type { Counter } from '../runtime/world.ts';
 import type { Holds } from '../settings/hold.ts';
+import type { Topic } from '../topic.ts';
 import type { Origin, Pause, Tiers } from './features.ts';
 import type { StorageOptions, StorageTuning } from './options.ts';
 import type { Pins } from './pins.ts';

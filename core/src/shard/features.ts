@@ -1,7 +1,9 @@
 /** The interfaces through which features take part in a shard's work. `storage/environment.ts` supplies them. */
-import type { AppendResult, Shard, Topic, TopicSettings } from '../adapter.ts';
+
 import type { HeadRow, SegmentRow } from '../chain/chain.ts';
 import type { StorageError } from '../runtime/errors.ts';
+import type { AppendResult, Shard } from '../shard.ts';
+import type { Topic, TopicSettings } from '../topic.ts';
 import type { ChainView } from './chain-view.ts';
 
 /** The rules that depend on where a topic's records come from: its clients, or another cluster. */

@@ -1,5 +1,5 @@
-import type { TransactionEnd } from '../adapter.ts';
 import type { StorageError } from '../runtime/errors.ts';
+import type { TransactionEnd } from '../shard.ts';
 import type { ChainRows } from './chain-rows.ts';
 import type { ShardEnvironment } from './environment.ts';
 import type { CopyOptions } from './features.ts';

@@ -1,6 +1,7 @@
-import type { Isolation, Topic } from '../adapter.ts';
 import type { SegmentRow } from '../chain/chain.ts';
 import type { StorageError } from '../runtime/errors.ts';
+import type { Isolation } from '../shard.ts';
+import type { Topic } from '../topic.ts';
 import type { Backoffs } from './backoffs.ts';
 import type { ChainRows } from './chain-rows.ts';
 import type { ChainView } from './chain-view.ts';

@@ -2,8 +2,9 @@
  * Appends and reads without promises, for brokers that handle many shards in one request. They accept any `Shard`: one
  * that a program has implemented or wrapped gets its own methods called.
  */
-import type { Isolation, Shard } from '../adapter.ts';
+
 import type { Allocate } from '../engine/built-in-writer.ts';
+import type { Isolation, Shard } from '../shard.ts';
 import { type RecentRead, readRecentOf } from './read/reading.ts';
 import { LogShard } from './shard.ts';
 import type { AppendListener } from './write/append-listener.ts';

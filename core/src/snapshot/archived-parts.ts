@@ -1,10 +1,11 @@
 /** Reads the parts of one shard that a restore copies from the archives. */
-import type { Topic } from '../adapter.ts';
+
 import { writeCrc } from '../batch/check.ts';
 import { isControl, isTransactional, NO_PRODUCER, writeHeader } from '../batch/header.ts';
 import { AbortedIndex, abortedInArchive } from '../batch/transactions/aborted.ts';
 import { endingOf, transactionOf } from '../batch/transactions/control-batch.ts';
 import type { Range } from '../shard/read/readable.ts';
+import type { Topic } from '../topic.ts';
 import type { Trim } from './live-archives.ts';
 import type { PartSources, PlannedShard } from './restore-archives.ts';
 import type { Part } from './restore-plan.ts';

@@ -1,12 +1,12 @@
 /** The snapshot format, as described in README.md. This file does no I/O. */
 
 import { createHash } from 'node:crypto';
-import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import type { GapOutcomes } from '../batch/transactions/aborted.ts';
+import type { MirrorRow, Promoted } from '../broker/mirrored.ts';
 import { FIRST_FORMAT, refuseHigherFormat } from '../membership/format.ts';
 import { RobustError, StorageError } from '../runtime/errors.ts';
 import type { Lowered } from '../settings/deletes-more.ts';
-import type { MirrorRow, Promoted } from '../topics/mirrored/state.ts';
+import type { TopicOverrides, TopicSettings } from '../topic.ts';
 
 const MAGIC = 'robustmq snapshot';
 /** Scheduled snapshots need version 2. Version 3 has `format`, which a reader must not ignore. */

@@ -1,6 +1,5 @@
 /** Reads offset ranges from archives whose cluster may merge, move or delete segments meanwhile, as during a drill. */
 import { isDeepStrictEqual } from 'node:util';
-import type { Topic } from '../adapter.ts';
 import { manifestToRestore } from '../archive/appended-segments.ts';
 import { joinTiers, tierLookup, withKept } from '../archive/join-tiers.ts';
 import type { ArchivedSegment } from '../archive/manifest.ts';
@@ -8,6 +7,7 @@ import { archivedBatches } from '../archive/read-segments.ts';
 import type { RestoreOptions } from '../archive/restore.ts';
 import type { AbortedIndex } from '../batch/transactions/aborted.ts';
 import { isStorageError } from '../runtime/errors.ts';
+import type { Topic } from '../topic.ts';
 import { isCompacted } from './live-topics.ts';
 import { type Listed, type Part, type Unrestored, withKeptSegments } from './restore-plan.ts';
 import { type Batch, batchesIn } from './save-shard.ts';

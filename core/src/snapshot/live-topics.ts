@@ -1,5 +1,5 @@
 /** Reads the topics of a running cluster, which may be deleted or change their owners at any time. */
-import type { Topic, TopicOverrides } from '../adapter.ts';
+
 import { NAME_INDEX_TOPIC } from '../broker/internal-names.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
@@ -7,6 +7,7 @@ import { sleep } from '../runtime/async/sleep.ts';
 import { isStorageError, StorageError } from '../runtime/errors.ts';
 import type { Clock } from '../runtime/world.ts';
 import type { Storage } from '../storage/interface.ts';
+import type { Topic, TopicOverrides } from '../topic.ts';
 import { TOPICS, topicCodec } from '../topics/table.ts';
 import { snapshotDisturbedError } from './cut.ts';
 import type { SavedTopic } from './format.ts';

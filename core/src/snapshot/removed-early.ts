@@ -1,7 +1,8 @@
 /** Finds a loss that left no mark, as after a change of the configuration file. */
-import type { Topic } from '../adapter.ts';
+
 import { isHeldByQueue } from '../settings/hold.ts';
 import { isInternal } from '../settings/internal.ts';
+import type { Topic } from '../topic.ts';
 import type { SavedSegment } from './format.ts';
 
 /** Covers the difference between the nodes' clocks. */

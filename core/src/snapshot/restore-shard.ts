@@ -3,7 +3,6 @@
  * recovery.
  */
 
-import type { Topic } from '../adapter.ts';
 import type { ArchivedSegment } from '../archive/manifest.ts';
 import { checkBatch, forEachBatch } from '../batch/check.ts';
 import { isControl, nextOffset, patchOffsetAndEpoch } from '../batch/header.ts';
@@ -22,6 +21,7 @@ import { unlessDamaged } from '../shard/read/readable.ts';
 import { withReader } from '../shard/read/with-reader.ts';
 import { ShardState } from '../shard/state/shard-state.ts';
 import { replaySegment, sealedRow, stateAfterGap } from '../shard/write/recovery.ts';
+import type { Topic } from '../topic.ts';
 import { ArchivedParts } from './archived-parts.ts';
 import type { SnapshotFolder } from './folder.ts';
 import { type SavedSegment, snapshotDamagedError } from './format.ts';

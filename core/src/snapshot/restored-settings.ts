@@ -1,13 +1,13 @@
 /** Pure functions that compute the settings of a restored topic and the engines for its segments. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { NO_ARCHIVE, type TopicOverrides, type TopicSettings } from '../adapter.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import { internalEngine, isInternal } from '../settings/internal.ts';
 import type { TopicPolicy } from '../settings/policy.ts';
 import { mergeOverrides, resolveSettings } from '../settings/settings.ts';
 import { NO_TABLE, TABLE_DIRECTORY, tableSettingsOf } from '../settings/tables/settings.ts';
 import { usableColderTiers } from '../settings/tiers.ts';
+import { NO_ARCHIVE, type TopicOverrides, type TopicSettings } from '../topic.ts';
 import { topicOf } from '../topics/table.ts';
 import type { SavedTopic } from './format.ts';
 

@@ -3,13 +3,14 @@
  * engine and any node. Data that the previous snapshot has for a segment is not read again. A segment that has since
  * been merged or moved is read again and split at the same offsets, so that its chunks have the same hashes.
  */
-import type { SegmentInfo, Shard } from '../adapter.ts';
+
 import { checkBatch, forEachBatch } from '../batch/check.ts';
 import { type BatchHeader, isControl, nextOffset } from '../batch/header.ts';
 import { AbortedIndex } from '../batch/transactions/aborted.ts';
 import { endingOf } from '../batch/transactions/control-batch.ts';
 import { isStorageError } from '../runtime/errors.ts';
 import { countWhile } from '../runtime/search.ts';
+import type { SegmentInfo, Shard } from '../shard.ts';
 import { snapshotDisturbedError } from './cut.ts';
 import type { BlobWriter } from './folder.ts';
 import type { Chunk, SavedSegment, SavedShard } from './format.ts';

@@ -7,14 +7,15 @@
  * Until the manifest is written, the stored data belongs to no snapshot, and the next one can reuse it.
  */
 
-import type { SegmentInfo, Topic } from '../adapter.ts';
 import type { BlobStore } from '../engine.ts';
 import { FIRST_FORMAT, readFormat } from '../membership/format.ts';
 import type { Meta } from '../meta/port.ts';
 import { sleep } from '../runtime/async/sleep.ts';
 import { RobustError, StorageError } from '../runtime/errors.ts';
 import type { Clock, Random } from '../runtime/world.ts';
+import type { SegmentInfo } from '../shard.ts';
 import type { Storage } from '../storage/interface.ts';
+import type { Topic } from '../topic.ts';
 import { allSnapshotsIn, around } from './catalog.ts';
 import { type AskNodes, type Cut, cutLogs, isDisturbed, shardKey, snapshotDisturbedError, whileHeld } from './cut.ts';
 import { isDamage } from './damage-marks.ts';

@@ -1,4 +1,3 @@
-import type { Topic } from '../adapter.ts';
 import type { Manifests } from '../archive/manifests.ts';
 import { Moves, type Route, tryMove } from '../archive/moves/moves.ts';
 import { Rounds } from '../archive/moves/rounds.ts';
@@ -17,6 +16,7 @@ import { needsOperator } from '../shard/failure.ts';
 import type { ShardLog } from '../shard/log.ts';
 import { relievePressure } from '../shard/upkeep/pressure.ts';
 import { freeSpace, upkeep } from '../shard/upkeep/upkeep.ts';
+import type { Topic } from '../topic.ts';
 import { DeletedTopics } from '../topics/deleted-topics.ts';
 import type { KeptSegments } from '../topics/kept-segments.ts';
 import { ScanSchedule } from '../topics/scan-schedule.ts';

@@ -1,4 +1,3 @@
-import type { Topic } from '../adapter.ts';
 import { hasRole } from '../broker/roles.ts';
 import type { Listener } from '../broker.ts';
 import type { ClusterClock } from '../cluster/cluster-clock.ts';
@@ -16,6 +15,7 @@ import { StorageError } from '../runtime/errors.ts';
 import type { TopicPolicy } from '../settings/policy.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { StorageOptions } from '../shard/options.ts';
+import type { Topic } from '../topic.ts';
 import { refuseRiskyStart } from '../topics/recorded-rules.ts';
 import type { TopicTable } from '../topics/table.ts';
 import type { Background } from './background.ts';

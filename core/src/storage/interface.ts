@@ -1,4 +1,4 @@
-import type { Shard, ShardOffsets, StorageAdapter, Topic, TopicOverrides } from '../adapter.ts';
+import type { StorageAdapter } from '../adapter.ts';
 import type { ArchiveStatus } from '../archive/status.ts';
 import type { Listener } from '../broker.ts';
 import type { ClusterOperator } from '../cluster/operator.ts';
@@ -10,6 +10,8 @@ import type { DeleteOptions, Holds } from '../settings/hold.ts';
 import type { TopicPolicy, TopicRule } from '../settings/policy.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { Appended } from '../shard/options.ts';
+import type { Shard, ShardOffsets } from '../shard.ts';
+import type { Topic, TopicOverrides } from '../topic.ts';
 import type { AlterOptions } from '../topics/changes.ts';
 import type { LayoutQuery, LayoutReport } from './layout/report.ts';
 import type { PauseRequest, PauseResponse } from './snapshot-pause.ts';
@@ -67,8 +69,6 @@ export interface Storage extends StorageAdapter, Peer {
   pauseForSnapshot?(request: PauseRequest): PauseResponse;
   /** Call when the node is about to stop. Throttled reads that are waiting proceed immediately. */
   release?(): void;
-  /** @deprecated Use {@link release}. */
-  letGo(): void;
   /** Refuses new appends (CLOSED), settles those in flight, seals open segments. */
   drain(): Promise<void>;
   /** Stops loops and watches. The engines stay open; whoever opened them must close them. */

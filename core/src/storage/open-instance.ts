@@ -1,7 +1,6 @@
 import { CHAINS, segmentCodec } from '../chain/chain.ts';
 import type { EngineInstance } from '../engine/instance.ts';
-import type { EngineContext, EngineDefinition, StorageEngine } from '../engine.ts';
-import { ENGINE_API_VERSION } from '../engine.ts';
+import { ENGINE_API_VERSION, type EngineContext, type EngineDefinition, type StorageEngine } from '../engine.ts';
 import { EngineHealthTracker } from '../guard/engine-health-tracker.ts';
 import { type GuardOptions, guardEngine } from '../guard/guard.ts';
 import { confirmIncarnation, refuseOtherEngine } from '../guard/incarnation.ts';

@@ -4,16 +4,11 @@ import type {
   AppendGuard,
   ClusterNode,
   CreateTopicOptions,
-  InternalTopic,
-  Shard,
   ShardFollower,
-  ShardOffsets,
   ShardOwner,
   StorageAdapter,
   StoredOnInstance,
-  Topic,
   TopicEvent,
-  TopicOverrides,
   TopicReplication,
 } from '../adapter.ts';
 import { Manifests } from '../archive/manifests.ts';
@@ -23,6 +18,7 @@ import { archiveHooks } from '../archive/moves/tiers.ts';
 import { RestoreChecks } from '../archive/restore-checks.ts';
 import { SchemaCopies } from '../archive/schema-copies.ts';
 import { type ArchiveStatus, archiveStatusOf } from '../archive/status.ts';
+import type { InternalTopic } from '../broker/internal-names.ts';
 import type { Listener } from '../broker.ts';
 import { liveKey } from '../chain/chain.ts';
 import { handOverInBatches } from '../cluster/batch-handover.ts';
@@ -62,6 +58,8 @@ import { LogShard } from '../shard/shard.ts';
 import { recordAllOn } from '../shard/write/acknowledged-end.ts';
 import { AppendFences } from '../shard/write/append-fences.ts';
 import { erasureDelayMs } from '../shard/write/segment-age.ts';
+import type { Shard, ShardOffsets } from '../shard.ts';
+import type { Topic, TopicOverrides } from '../topic.ts';
 import { LossAcceptance } from '../topics/accept-losses.ts';
 import { TopicChanges, unknownTopic } from '../topics/changes.ts';
 import { droppedBytes } from '../topics/dropped-segments.ts';
@@ -600,10 +598,6 @@ class NodeStorage implements InternalStorage {
   pauseForSnapshot(request: PauseRequest): PauseResponse {
     const owned = (): ShardLog[] => [...this.#shards.logs()].filter((log) => log.isOpen && this.#shards.owns(log));
     return this.#pause.answer(request, owned);
-  }
-
-  letGo(): void {
-    this.release();
   }
 
   release(): void {

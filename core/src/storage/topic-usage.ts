@@ -1,7 +1,7 @@
-import type { Topic } from '../adapter.ts';
 import { segmentIdPrefix, topicKeyOfSegment } from '../chain/chain.ts';
 import type { SegmentUsage } from '../engine.ts';
 import type { Counter, Metrics } from '../runtime/world.ts';
+import type { Topic } from '../topic.ts';
 
 /**
  * The maximum number of topics with their own counters, per instance. Usage of further topics is attributed to no

@@ -1,6 +1,5 @@
 /** Finds the background work of shards that have not been used since startup. */
 
-import type { TopicSettings } from '../adapter.ts';
 import { dueMove, scheduleOf } from '../archive/moves/tiering.ts';
 import { headCodec, isUnsealed, type SegmentRow, segmentCodec } from '../chain/chain.ts';
 import { pagesOf } from '../meta/rows-of.ts';
@@ -8,6 +7,7 @@ import { deletionTime } from '../runtime/deletion-clock.ts';
 import { maxCompactionStepMs } from '../settings/tiers.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import { isNeighbor, isPartlyTrimmed, trimDueAt } from '../shard/upkeep/erasure.ts';
+import type { TopicSettings } from '../topic.ts';
 import type { TopicTable } from '../topics/table.ts';
 
 export interface ScanOptions {

@@ -1,6 +1,8 @@
 /** An operator gives up the records of a topic that no copy can supply. */
-import type { Shard, Topic } from '../adapter.ts';
+
 import type { Clock } from '../runtime/world.ts';
+import type { Shard } from '../shard.ts';
+import type { Topic } from '../topic.ts';
 import type { TopicChanges } from './changes.ts';
 
 /** When that last happened, in wall time. Transactions that were open then may have lost records. */

@@ -1,7 +1,8 @@
 /** Warnings about engines and tiers that may be unable to hold a topic's batches. */
-import type { Topic } from '../adapter.ts';
+
 import { formatUnit } from '../runtime/units.ts';
 import { instancesOf } from '../settings/tiers.ts';
+import type { Topic } from '../topic.ts';
 
 type LimitOf = (instance: string) => number | undefined;
 

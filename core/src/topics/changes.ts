@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { AlterTopicOptions, CreateTopicOptions, Topic, TopicOverrides } from '../adapter.ts';
+import type { AlterTopicOptions, CreateTopicOptions } from '../adapter.ts';
 import { ALL_INTERNAL_TOPICS, type InternalTopic, isHeldTopic } from '../broker/internal-names.ts';
+import type { MirrorRow, TopicMirror } from '../broker/mirrored.ts';
 import { liveKey } from '../chain/chain.ts';
 import { checkEnginesEverywhere, nodesLacking } from '../membership/engines-everywhere.ts';
 import { refuseLocalTopic } from '../membership/local-topics.ts';
@@ -15,10 +16,10 @@ import {
 } from '../settings/internal.ts';
 import { mergeOverrides, resolveSettings } from '../settings/settings.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
+import type { Topic, TopicOverrides } from '../topic.ts';
 import { ERASE_ANNOTATION } from './deleted-topics.ts';
 import { checkMirrorChanges, checkMirrorEngines } from './mirrored/refusal.ts';
 import { rememberCompaction } from './mirrored/settings.ts';
-import type { MirrorRow, TopicMirror } from './mirrored/state.ts';
 import { checkShardLimit } from './shard-limit.ts';
 import {
   deletingKey,

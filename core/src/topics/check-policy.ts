@@ -1,6 +1,6 @@
-import type { TopicOverrides } from '../adapter.ts';
 import { policyFor, type TopicPolicy } from '../settings/policy.ts';
 import { resolveSettings } from '../settings/settings.ts';
+import type { TopicOverrides } from '../topic.ts';
 import { checkRequest, type Stores } from './validate.ts';
 
 /**

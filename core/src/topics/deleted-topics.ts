@@ -1,6 +1,5 @@
 /** Deletes the segments and rows of deleted topics. */
 
-import type { TopicOverrides } from '../adapter.ts';
 import { type SegmentRow, segmentIdPrefix } from '../chain/chain.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import { MOVES, OWNERS } from '../membership/rows.ts';
@@ -15,6 +14,7 @@ import { deleteSegment } from '../shard/upkeep/deletion.ts';
 import { delegateDeletion, delegateTopicDeletion } from '../shard/upkeep/drops.ts';
 import { deleteWithPrefix, emptyPrefixes } from '../shard/upkeep/empty-prefixes.ts';
 import { keptRows } from '../shard/upkeep/keep.ts';
+import type { TopicOverrides } from '../topic.ts';
 import { deletingKey, type TopicRow } from './table.ts';
 
 /** Kept small, because the commit that deletes a page of rows may also write one new row for each. */

@@ -2,7 +2,7 @@
  * Rules and defaults also apply to existing topics. This finds policy changes that would make such a topic lose records
  * or durability as a side effect.
  */
-import type { Topic } from '../adapter.ts';
+
 import type { EngineInstance } from '../engine/instance.ts';
 import { RobustError } from '../runtime/errors.ts';
 import { deletingChanges } from '../settings/deletes-more.ts';
@@ -15,6 +15,7 @@ import {
 } from '../settings/policy.ts';
 import { valueAt } from '../settings/settings.ts';
 import { BUILT_IN_RETENTION_MS } from '../settings/written-retention.ts';
+import type { Topic } from '../topic.ts';
 import { type TopicRow, topicOf } from './table.ts';
 import { weakerStorage } from './validate.ts';
 

@@ -3,13 +3,13 @@
  * rules that it runs with, so that the next start can refuse new ones as a reload does.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { Topic } from '../adapter.ts';
 import { headCodec, headKey, isUnsealed } from '../chain/chain.ts';
 import { readChains, readHeads } from '../chain/read-chains.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { Loop } from '../runtime/async/loop.ts';
 import type { TopicPolicy } from '../settings/policy.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
+import type { Topic } from '../topic.ts';
 import { listOfTopics, type PolicyRisk, policyRisks, refuseRisks } from './policy-risks.ts';
 import type { TopicTable } from './table.ts';
 

@@ -2,7 +2,8 @@
  * An archive has no consumer positions, so after a restore every consumer looks new, even one with a backlog. The same
  * holds for the queues of a standby cluster.
  */
-import type { Shard, ShardOffsets, Topic, TopicOverrides } from '../adapter.ts';
+import type { Shard, ShardOffsets } from '../shard.ts';
+import type { Topic, TopicOverrides } from '../topic.ts';
 
 const ANNOTATION = 'robust.restored';
 const STARTS_ANNOTATION = 'robust.restored-from';

@@ -1,7 +1,7 @@
-import type { Topic } from '../adapter.ts';
 import { segmentIdPrefix, topicKeyOfSegment } from '../chain/chain.ts';
 import type { SegmentConfigs } from '../engine.ts';
 import { configOn } from '../settings/tiers.ts';
+import type { Topic } from '../topic.ts';
 import type { TopicTable } from './table.ts';
 
 /** @returns a function that gives an instance the current settings of its segments */

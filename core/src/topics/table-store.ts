@@ -1,8 +1,9 @@
 /** Checks the store that a topic's `table.to` names. */
-import type { TopicSettings } from '../adapter.ts';
+
 import type { EngineInstance } from '../engine/instance.ts';
 import { StorageError } from '../runtime/errors.ts';
 import { NO_TABLE, TABLE_DIRECTORY, tableSettingsOf } from '../settings/tables/settings.ts';
+import type { TopicSettings } from '../topic.ts';
 
 type Engines = ReadonlyMap<string, Pick<EngineInstance, 'name' | 'definition'>>;
 

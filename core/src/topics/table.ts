@@ -8,7 +8,8 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { flatName, type Topic, type TopicEvent, type TopicOverrides } from '../adapter.ts';
+import type { TopicEvent } from '../adapter.ts';
+import type { MirrorRow, Promoted } from '../broker/mirrored.ts';
 import { type FollowedRow, FollowedRows, type FollowedRowsOptions } from '../meta/followed-rows.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { rowsOf } from '../meta/rows-of.ts';
@@ -18,8 +19,8 @@ import type { TopicPolicy } from '../settings/policy.ts';
 import { mergeOverrides, resolveSettings, valueAt } from '../settings/settings.ts';
 import { instancesOf } from '../settings/tiers.ts';
 import { withBuiltInRetention } from '../settings/written-retention.ts';
+import { flatName, type Topic, type TopicOverrides } from '../topic.ts';
 import { resolveMirror } from './mirrored/settings.ts';
-import type { MirrorRow, Promoted } from './mirrored/state.ts';
 import { isRestored } from './restored-start.ts';
 
 export interface TopicRow {

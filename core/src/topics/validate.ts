@@ -1,5 +1,4 @@
 import { Ajv } from 'ajv';
-import { NO_ARCHIVE, type Topic, type TopicOverrides, type TopicSettings } from '../adapter.ts';
 import { isHeldTopic } from '../broker/internal-names.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import { isWeaker } from '../engine/instance.ts';
@@ -9,6 +8,7 @@ import { isInternal } from '../settings/internal.ts';
 import { asksForTable, MAX_TABLE_EVERY_MS, MIN_TABLE_EVERY_MS } from '../settings/tables/settings.ts';
 import { instancesOf, MAX_COLDER_TIERS, MAX_WITHIN_MS, MIN_WITHIN_MS } from '../settings/tiers.ts';
 import type { StorageOptions } from '../shard/options.ts';
+import { NO_ARCHIVE, type Topic, type TopicOverrides, type TopicSettings } from '../topic.ts';
 import { checkTableStore } from './table-store.ts';
 
 const TOPIC_NAME_PATTERN = /^[A-Za-z0-9._-]{1,249}$/;

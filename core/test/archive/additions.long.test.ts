@@ -1,4 +1,4 @@
-import { readManifest } from '@robustmq/core';
+import { readManifest } from '@robustmq/core/internal/archive';
 import { describe, expect, it } from 'vitest';
 import { manifestKey, manifestRowCodec } from '../../src/archive/manifest-row.ts';
 import { overdueWarnings } from '../../src/archive/unlisted-records.ts';

@@ -1,5 +1,6 @@
-import { rowCodec } from '@robustmq/core';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { rowCodec } from '@robustmq/core/internal/meta';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { resumeSchemas } from '../../src/recovery/schema-rows.ts';
 

@@ -1,4 +1,5 @@
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, it } from 'vitest';
 import { ManifestUpdater } from '../../src/archive/manifest-updater.ts';
 import { type SegmentRow, segmentCodec, segmentKey } from '../../src/chain/chain.ts';

@@ -1,5 +1,7 @@
-import { type ArchiveReader, readManifest, systemClock, type Topic } from '@robustmq/core';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { type ArchiveReader, systemClock, type Topic } from '@robustmq/core';
+import { readManifest } from '@robustmq/core/internal/archive';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
 import { ManifestUpdater } from '../../src/archive/manifest-updater.ts';
 import { headCodec, headKey, segmentCodec, segmentId, segmentKey } from '../../src/chain/chain.ts';

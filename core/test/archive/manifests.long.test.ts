@@ -1,8 +1,9 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { archivedBatches, type EngineInstance, StorageError } from '@robustmq/core';
-import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
-import { SeededRandom } from '@robustmq/core/testing';
+import { decodeRecords, forEachBatch, StorageError } from '@robustmq/core';
+import { archivedBatches } from '@robustmq/core/internal/archive';
+import type { EngineInstance } from '@robustmq/core/internal/engine';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { ShelfWorld } from './shelf-world.ts';
 

@@ -1,5 +1,6 @@
-import { encodeBatch, restoreArchive, StorageError, systemClock, systemRandom } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { encodeBatch, StorageError, systemClock, systemRandom } from '@robustmq/core';
+import { restoreArchive } from '@robustmq/core/internal/archive';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { afterEach, expect, it } from 'vitest';
 import { linkParticipants } from '../../src/archive/links.ts';
 import { encodeEnd } from '../../src/batch/transactions/control-batch.ts';

@@ -1,21 +1,17 @@
 import { readdir, readFile, rm, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { type ArchiveReader, type Meta, StorageError, systemClock, systemRandom } from '@robustmq/core';
 import {
-  type ArchiveReader,
-  type Finding,
-  type Meta,
   type OrphanObject,
   type RestoreReport,
   refuseHalfRestored,
   restoreArchive,
-  StorageError,
-  systemClock,
-  systemRandom,
   verifyArchive,
-} from '@robustmq/core';
-import { isRetentionWritten } from '@robustmq/core/internal';
+} from '@robustmq/core/internal/archive';
+import { isRetentionWritten } from '@robustmq/core/internal/settings';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import type { Finding } from '../../src/archive/verify.ts';
 import { batch, DEFAULTS } from '../storage/harness.ts';
 import { ShelfWorld } from './shelf-world.ts';
 

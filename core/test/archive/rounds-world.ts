@@ -1,5 +1,7 @@
-import { noopMetrics, readManifest, restoreArchive, silentLogger } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { noopMetrics, silentLogger } from '@robustmq/core';
+import { readManifest, restoreArchive } from '@robustmq/core/internal/archive';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { segmentsIn } from '../../src/archive/join-tiers.ts';
 import { decodeDocument } from '../../src/archive/manifest.ts';
 import { ManifestLedger } from '../../src/archive/manifest-ledger.ts';

@@ -2,21 +2,19 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
-  type ArchiveManifest,
   type ArchiveReader,
   type EngineDefinition,
-  type EngineInstance,
   type Meta,
   noopMetrics,
-  openArchive,
   openInstance,
-  readManifest,
   type Shard,
   silentLogger,
   systemClock,
   systemRandom,
   type TopicSettings,
 } from '@robustmq/core';
+import { type ArchiveManifest, openArchive, readManifest } from '@robustmq/core/internal/archive';
+import type { EngineInstance } from '@robustmq/core/internal/engine';
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import type { LogShard } from '../../src/shard/shard.ts';

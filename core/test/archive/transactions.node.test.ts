@@ -1,13 +1,7 @@
-import {
-  abortedInArchive,
-  decodeRecords,
-  encodeBatch,
-  forEachBatch,
-  isVisibleToReaders,
-  restoreArchive,
-  systemClock,
-  systemRandom,
-} from '@robustmq/core';
+import { decodeRecords, encodeBatch, forEachBatch, systemClock, systemRandom } from '@robustmq/core';
+import { restoreArchive } from '@robustmq/core/internal/archive';
+import { abortedInArchive } from '@robustmq/core/internal/batch';
+import { isVisibleToReaders } from '@robustmq/core/internal/shard';
 import { afterEach, expect, it } from 'vitest';
 import { consume } from '../storage/consume.ts';
 import { ShelfWorld } from './shelf-world.ts';

@@ -1,5 +1,6 @@
 import { encodeBatch } from '@robustmq/core';
-import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, it } from 'vitest';
 import { durableMemoryEngine } from '../storage/durable-memory-engine.ts';
 import { batch, type Node, openInstanceOf, openNode, shardOf } from '../storage/harness.ts';

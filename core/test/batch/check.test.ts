@@ -1,7 +1,8 @@
+import { checkBatch } from '@robustmq/core/internal/batch';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { writeCrc } from '../../src/batch/check.ts';
-import { checkBatch, encodeBatch, MAX_OFFSET, patchOffsetAndEpoch } from '../../src/index.ts';
+import { MAX_OFFSET, writeCrc } from '../../src/batch/check.ts';
+import { encodeBatch, patchOffsetAndEpoch } from '../../src/index.ts';
 
 const BATCH = encodeBatch([{ timestamp: 5, key: null, value: Buffer.from('value') }]);
 

@@ -1,7 +1,7 @@
 import { crc32c } from '@node-rs/crc32';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
-import { crc32cSmall } from '../../src/crc32c.ts';
-import { SeededRandom } from '../../src/testing.ts';
+import { crc32cSmall } from '../../src/batch/crc32c.ts';
 
 test('crc32cSmall matches the native module', () => {
   const random = new SeededRandom(7);

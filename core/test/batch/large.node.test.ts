@@ -1,9 +1,10 @@
+import { encodeBatchPaced } from '@robustmq/core/internal/batch';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { compressSync } from 'snappy';
 import { expect, test } from 'vitest';
 import { decompressAsync } from '../../src/batch/codec/async.ts';
 import { compress } from '../../src/batch/codec/codec.ts';
-import { decodeRecords, encodeBatch, Pace } from '../../src/index.ts';
-import { encodeBatchPaced } from '../../src/internal.ts';
+import { decodeRecords, encodeBatch } from '../../src/index.ts';
 
 const withHeaders = (count) => ({
   timestamp: 1,

@@ -1,18 +1,15 @@
 import { type CompressionAlgorithmValue, createRecordsBatch, Reader, readRecordsBatches } from '@platformatic/kafka';
+import { CODECS, checkBatch, packBatch, RecordCursor } from '@robustmq/core/internal/batch';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { cases } from '../../../test/support/seeds.ts';
+import { firstRecordAtOrAfter } from '../../src/batch/records.ts';
 import {
-  CODECS,
   type Codec,
-  checkBatch,
   decodeRecords,
   encodeBatch,
-  firstRecordAtOrAfter,
   isStorageError,
-  packBatch,
   patchOffsetAndEpoch,
-  RecordCursor,
   type RecordToWrite,
 } from '../../src/index.ts';
 import { CLIENT_BATCHES } from './client-batches.ts';

@@ -1,4 +1,5 @@
-import { encodeBatch, validateRecords } from '@robustmq/core';
+import { encodeBatch } from '@robustmq/core';
+import { validateRecords } from '@robustmq/core/internal/batch';
 import { expect, it } from 'vitest';
 
 const HEADER = { key: '', value: null };

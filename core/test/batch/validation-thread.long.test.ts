@@ -1,7 +1,13 @@
 import { Worker } from 'node:worker_threads';
-import { CODECS, type Codec, encodeBatch, validateRecords } from '@robustmq/core';
-import { peekRecordTimes, ValidationThread, validateRecordTimes } from '@robustmq/core/internal';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { type Codec, encodeBatch } from '@robustmq/core';
+import {
+  CODECS,
+  peekRecordTimes,
+  ValidationThread,
+  validateRecords,
+  validateRecordTimes,
+} from '@robustmq/core/internal/batch';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
 const MIB = 1024 * 1024;

@@ -1,4 +1,4 @@
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { OWNERS } from '../../src/membership/rows.ts';
 import { ChainStore } from '../../src/shard/chain-store.ts';

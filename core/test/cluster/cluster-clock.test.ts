@@ -1,4 +1,4 @@
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, it } from 'vitest';
 import { waitForClusterTime } from '../../src/cluster/clock-start.ts';
 import { ClusterClock } from '../../src/cluster/cluster-clock.ts';

@@ -1,4 +1,4 @@
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { headCodec, headKey } from '../../src/chain/chain.ts';
 import { Cluster } from '../../src/membership/cluster.ts';

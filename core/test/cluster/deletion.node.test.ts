@@ -1,5 +1,5 @@
 import { systemRandom } from '@robustmq/core';
-import { initCluster } from '@robustmq/core/internal';
+import { initCluster } from '@robustmq/core/internal/cluster';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { durableMemoryEngine } from '../storage/durable-memory-engine.ts';
 import { batch, readAll, shardOf } from '../storage/harness.ts';

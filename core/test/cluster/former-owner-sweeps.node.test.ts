@@ -1,4 +1,4 @@
-import { rowCodec } from '@robustmq/core';
+import { rowCodec } from '@robustmq/core/internal/meta';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { copyPrefix } from '../../src/chain/chain.ts';
 import { OWNERS, ownerCodec, shardName } from '../../src/membership/rows.ts';

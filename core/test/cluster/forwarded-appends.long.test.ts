@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { batch, readAll } from '../storage/harness.ts';
 import { Nodes } from './nodes.ts';

@@ -1,6 +1,6 @@
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, it } from 'vitest';
 import { ForwardedAppends } from '../../src/cluster/forwarded-appends.ts';
-import { VirtualClock } from '../../src/testing.ts';
 import { batch } from '../storage/harness.ts';
 
 /** An owner that has accepted one append, and answers the others on demand. */

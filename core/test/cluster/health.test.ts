@@ -1,5 +1,5 @@
-import { sleep } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, it } from 'vitest';
 import { cutOffNodes } from '../../src/cluster/health/cut-off.ts';
 import { DiskWatch } from '../../src/cluster/health/disk-watch.ts';

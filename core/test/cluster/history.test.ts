@@ -1,4 +1,5 @@
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { HISTORY_KEY, haveForked, markHistory, marksIn } from '../../src/cluster/history.ts';
 

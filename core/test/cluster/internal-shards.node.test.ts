@@ -1,4 +1,4 @@
-import { ALL_INTERNAL_TOPICS } from '@robustmq/core/internal';
+import { ALL_INTERNAL_TOPICS } from '@robustmq/core/internal/broker';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { Nodes } from './nodes.ts';
 

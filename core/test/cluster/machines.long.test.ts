@@ -1,7 +1,8 @@
 /** Simulated clusters whose nodes share machines, while clients write to `orders`. */
+
+import { rowsOf } from '@robustmq/core/internal/meta';
 import { expect, it } from 'vitest';
 import { segmentCodec } from '../../../engines/journal/src/rows.ts';
-import { rowsOf } from '../../src/internal.ts';
 import { Load } from '../sim/cluster/load.ts';
 import { SimCluster } from '../sim/cluster/sim-cluster.ts';
 

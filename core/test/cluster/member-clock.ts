@@ -1,5 +1,5 @@
 import type { Clock } from '@robustmq/core';
-import { ClusterClock } from '@robustmq/core/internal';
+import { ClusterClock } from '@robustmq/core/internal/cluster';
 
 const MONTH_MS = 30 * 86_400_000;
 

@@ -1,5 +1,5 @@
 import { noopMetrics, openInstance, silentLogger, systemClock, systemRandom } from '@robustmq/core';
-import { initCluster } from '@robustmq/core/internal';
+import { initCluster } from '@robustmq/core/internal/cluster';
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { durableMemoryEngine } from '../storage/durable-memory-engine.ts';

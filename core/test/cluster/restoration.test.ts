@@ -1,5 +1,6 @@
 import { silentLogger } from '@robustmq/core';
-import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, it, onTestFinished } from 'vitest';
 import { Restoration } from '../../src/cluster/restoration.ts';
 import { NODES, nodeCodec } from '../../src/membership/rows.ts';

@@ -1,4 +1,4 @@
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { advanceUntil } from '../advance-until.ts';
 import { Nodes } from './nodes.ts';

@@ -1,4 +1,4 @@
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { batch } from '../storage/harness.ts';
 import { Nodes } from './nodes.ts';

@@ -1,20 +1,11 @@
+import { CODECS, checkBatch, packBatch, RecordCursor } from '@robustmq/core/internal/batch';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { cases } from '../../../test/support/seeds.ts';
-import {
-  CODECS,
-  type Codec,
-  type CompactOptions,
-  checkBatch,
-  compact,
-  decodeRecords,
-  encodeBatch,
-  forEachBatch,
-  KeyMap,
-  mapKeys,
-  packBatch,
-  RecordCursor,
-} from '../../src/index.ts';
+import { type Codec, decodeRecords, encodeBatch, forEachBatch } from '../../src/index.ts';
+import { type CompactOptions, compact } from '../../src/shard/compaction/compact.ts';
+import { KeyMap } from '../../src/shard/compaction/key-map.ts';
+import { mapKeys } from '../../src/shard/compaction/map-keys.ts';
 
 const NOW = 1_700_000_000_000;
 const DELETE_RETENTION_MS = 1000;

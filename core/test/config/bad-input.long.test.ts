@@ -1,4 +1,4 @@
-import { validateData } from '@robustmq/core/config';
+import { validateData } from '@robustmq/core/internal/config';
 import { describe, expect, test } from 'vitest';
 import { type ConfigInput, load, loadError, loadIssues } from './fixture.ts';
 
@@ -178,7 +178,7 @@ test('all errors are reported together', async () => {
 });
 
 test('a missing or unreadable file is rejected', async () => {
-  const { loadConfig } = await import('@robustmq/core/config');
+  const { loadConfig } = await import('@robustmq/core/internal/config');
   const { brokerTable, engineTable } = await import('./fixture.ts');
   const gone = loadConfig({ file: 'gone.yaml', env: {}, cwd: '/', engines: engineTable, brokers: brokerTable });
   await expect(gone).rejects.toMatchObject({ code: 'CONFIG_NOT_FOUND' });

@@ -1,7 +1,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Config, ConfigError, type ConfigIssue, loadConfig } from '@robustmq/core/config';
+import { type Config, ConfigError, type ConfigIssue, loadConfig } from '@robustmq/core/internal/config';
 import { BROKER_API_VERSION, defineBroker } from '../../src/broker.ts';
 import { defineEngine, ENGINE_API_VERSION } from '../../src/engine.ts';
 

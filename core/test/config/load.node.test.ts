@@ -1,7 +1,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { configLines } from '@robustmq/core/config';
+import { configLines } from '@robustmq/core/internal/config';
 import { expect, onTestFinished, test } from 'vitest';
 import { load } from './fixture.ts';
 

@@ -1,4 +1,4 @@
-import { composeSchema } from '@robustmq/core/config';
+import { composeSchema } from '@robustmq/core/internal/settings';
 import { Ajv } from 'ajv';
 import { expect, test } from 'vitest';
 import { fileEngine, memoryEngine } from './fixture.ts';

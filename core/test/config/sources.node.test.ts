@@ -1,4 +1,4 @@
-import { configLines, describeIssue } from '@robustmq/core/config';
+import { configLines, describeIssue } from '@robustmq/core/internal/config';
 import { expect, test } from 'vitest';
 import { load, loadIssues } from './fixture.ts';
 

@@ -1,6 +1,7 @@
-import { formatUnit, parseUnit, UNIT_PATTERNS } from '@robustmq/core/config';
+import { formatUnit, parseUnit } from '@robustmq/core/internal/runtime';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { UNIT_PATTERNS } from '../../src/runtime/units.ts';
 
 test.each([
   ['ms', '10m', 600_000],

@@ -1,6 +1,6 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: references as they are written in a file
-import { configLines, configValues, describeIssue } from '@robustmq/core/config';
-import { findUnusableSettings } from '@robustmq/core/internal';
+import { configLines, configValues, describeIssue } from '@robustmq/core/internal/config';
+import { findUnusableSettings } from '@robustmq/core/internal/settings';
 import { expect, test } from 'vitest';
 import { load, loadError } from './fixture.ts';
 

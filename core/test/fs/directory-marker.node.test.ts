@@ -2,9 +2,9 @@ import { execFileSync } from 'node:child_process';
 import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { openDirectoryMarker, type RestoreCheck } from '../../src/runtime/fs/directory-marker.ts';
-import { VirtualClock } from '../../src/testing.ts';
 
 let root: string;
 let dir: string;

@@ -3,8 +3,9 @@ import { once } from 'node:events';
 import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type FileSystem, lockDirectory, nodeFileSystem, type SyncFileSystem } from '@robustmq/core';
-import { FaultPlan, faultyFileSystem } from '@robustmq/core/testing';
+import { type FileSystem, nodeFileSystem } from '@robustmq/core';
+import { lockDirectory, type SyncFileSystem } from '@robustmq/core/internal/runtime';
+import { FaultPlan, faultyFileSystem } from '@robustmq/core/internal/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 
 async function tempDirectory(): Promise<string> {

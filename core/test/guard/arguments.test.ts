@@ -1,5 +1,6 @@
-import { MAX_OFFSET, MAX_STATE_BYTES } from '@robustmq/core';
+import { MAX_STATE_BYTES } from '@robustmq/core';
 import { describe, expect, it } from 'vitest';
+import { MAX_OFFSET } from '../../src/batch/check.ts';
 import { int32At, int64At, uint32At } from '../../src/batch/fields.ts';
 import {
   checkAppendedBatch,

@@ -1,6 +1,8 @@
 import { crc32c } from '@node-rs/crc32';
-import { BATCH_HEADER_BYTES, guardEngine, type IngestOptions, noopMetrics, StorageError } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { type IngestOptions, noopMetrics, StorageError } from '@robustmq/core';
+import { BATCH_HEADER_BYTES } from '@robustmq/core/internal/batch';
+import { guardEngine } from '@robustmq/core/internal/engine';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, it } from 'vitest';
 import { batch, guarded, openWriter, outcome, ScriptedEngine, TestMetrics, tick } from './scripted-engine.ts';
 

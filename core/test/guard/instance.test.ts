@@ -12,7 +12,8 @@ import {
   StorageError,
   silentLogger,
 } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
 import { ScriptedEngine } from './scripted-engine.ts';
 

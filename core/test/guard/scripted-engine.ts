@@ -1,10 +1,6 @@
 import { crc32c } from '@node-rs/crc32';
 import {
-  BATCH_HEADER_BYTES,
   type Counter,
-  CRC_FROM,
-  type GuardOptions,
-  guardEngine,
   type Histogram,
   type Metrics,
   noopMetrics,
@@ -13,7 +9,10 @@ import {
   type SegmentWriter,
   type StorageEngine,
 } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { BATCH_HEADER_BYTES, CRC_FROM } from '@robustmq/core/internal/batch';
+import { guardEngine } from '@robustmq/core/internal/engine';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import type { GuardOptions } from '../../src/guard/guard-context.ts';
 
 /** Builds a batch with a valid header for `records` records and a filler body that is never decoded. */
 export function batch(base: number, records = 1, size = 100, maxTimestamp = 1000): Uint8Array {

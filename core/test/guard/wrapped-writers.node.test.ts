@@ -1,4 +1,4 @@
-import { readRecent, submit } from '@robustmq/core/internal';
+import { readRecent, submit } from '@robustmq/core/internal/shard';
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { expect, onTestFinished, test } from 'vitest';

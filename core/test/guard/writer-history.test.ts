@@ -1,5 +1,5 @@
 import { isStorageError, type SegmentWriter, StorageError } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { describe, expect, it } from 'vitest';
 import { batch, guarded, openWriter, TestMetrics, tick } from './scripted-engine.ts';
 

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
-import { JobFailed, JobThread } from '@robustmq/core/internal';
-import { VirtualClock } from '@robustmq/core/testing';
+import { JobFailed, JobThread } from '@robustmq/core/internal/runtime';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Job } from './worker.ts';
 

@@ -1,6 +1,8 @@
-import { StorageError, silentLogger, sleep } from '@robustmq/core';
-import { StoreLeases } from '@robustmq/core/internal';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { StorageError, silentLogger } from '@robustmq/core';
+import { StoreLeases } from '@robustmq/core/internal/engine';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 
 const hang = () => new Promise(() => {});
 

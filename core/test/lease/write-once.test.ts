@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { runningOwner } from '@robustmq/core/internal';
+import { runningOwner } from '@robustmq/core/internal/engine';
 import { expect, test } from 'vitest';
 import { leaseCodec, NEW_LEASE } from '../../src/guard/lease/generation.ts';
 import { copyOf, openWorld, STORE_KINDS } from './world.ts';

@@ -1,6 +1,7 @@
-import { META_LIMITS, StorageError } from '@robustmq/core';
-import { combiningMeta } from '@robustmq/core/internal';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { StorageError } from '@robustmq/core';
+import { combiningMeta, META_LIMITS } from '@robustmq/core/internal/meta';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { seed } from '../../../test/support/seeds.ts';
 

@@ -1,8 +1,9 @@
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { HeadRow } from '../../src/meta/head-row.ts';
 import { rowCodec } from '../../src/meta/row.ts';
 import { silentLogger } from '../../src/runtime/system.ts';
-import { MemoryMeta, SeededRandom, VirtualClock } from '../../src/testing.ts';
 
 const TIMEOUT_MS = 1000;
 const codec = rowCodec<object>('t', 1, (json) => json);

@@ -1,4 +1,10 @@
-import { applyMeta, emptyMetaState, META_OPEN_MUTATIONS, MetaClientSession, settleMeta } from '@robustmq/core';
+import {
+  applyMeta,
+  emptyMetaState,
+  META_OPEN_MUTATIONS,
+  MetaClientSession,
+  settleMeta,
+} from '@robustmq/core/internal/meta';
 import { expect, it } from 'vitest';
 
 /** Creates a Meta member that keeps its rows in a map. */

@@ -1,5 +1,6 @@
 import { systemClock } from '@robustmq/core';
-import { Readers, servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import { expect, test, vi } from 'vitest';
 import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { at, committedOf } from './source-log.ts';

@@ -1,12 +1,6 @@
-import {
-  decodeRecords,
-  encodeBatch,
-  forEachBatch,
-  isControl,
-  isTransactional,
-  patchOffsetAndEpoch,
-} from '@robustmq/core';
-import { mirrorsOf } from '@robustmq/core/internal';
+import { decodeRecords, encodeBatch, forEachBatch, patchOffsetAndEpoch } from '@robustmq/core';
+import { isControl, isTransactional } from '@robustmq/core/internal/batch';
+import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { writeCrc } from '../../src/batch/check.ts';
 import { viewOf } from '../../src/batch/header.ts';
 import { encodeEnd, endingOf } from '../../src/batch/transactions/control-batch.ts';

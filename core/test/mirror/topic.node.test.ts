@@ -1,5 +1,6 @@
-import { restoreArchive, systemClock, systemRandom } from '@robustmq/core';
-import { holdAnnotations, TABLE_HOLD } from '@robustmq/core/internal';
+import { systemClock, systemRandom } from '@robustmq/core';
+import { restoreArchive } from '@robustmq/core/internal/archive';
+import { holdAnnotations, TABLE_HOLD } from '@robustmq/core/internal/settings';
 import { expect, onTestFinished, test } from 'vitest';
 import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { ShelfWorld } from '../archive/shelf-world.ts';

@@ -1,7 +1,7 @@
 import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { loadBroker, loadEngine } from '@robustmq/core/config';
+import { loadBroker, loadEngine } from '@robustmq/core/internal/config';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { load, loadError } from '../config/fixture.ts';
 

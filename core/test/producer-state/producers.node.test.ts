@@ -1,5 +1,4 @@
-import { MAX_STATE_BYTES } from '@robustmq/core';
-import { encodeBatch, readHeader } from '@robustmq/core/batch';
+import { encodeBatch, MAX_STATE_BYTES, readHeader } from '@robustmq/core';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { MAX_OPEN_TRANSACTIONS } from '../../src/shard/state/open-transactions.ts';
 import { ShardState } from '../../src/shard/state/shard-state.ts';

@@ -1,6 +1,6 @@
 import { type Nodes, StorageError } from '@robustmq/core';
-import { JSON_CODEC, Service, TEXT_CODEC } from '@robustmq/core/internal';
-import { VirtualClock } from '@robustmq/core/testing';
+import { JSON_CODEC, Service, TEXT_CODEC } from '@robustmq/core/internal/cluster';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 
 const CODECS = { request: JSON_CODEC, response: TEXT_CODEC };

@@ -1,4 +1,5 @@
-import { StorageError, sleep } from '@robustmq/core';
+import { StorageError } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import memoryEngine from '@robustmq/engine-memory';
 
 /** Simulates storage that outlives the processes that use it: a machine's local disk, or a shared bucket. */

@@ -1,4 +1,5 @@
-import { StorageError, sleep } from '@robustmq/core';
+import { StorageError } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 
 /** Fault injection for Meta, shared by all nodes: call latency, occasional lost responses, and outages. */
 export class MetaFaults {

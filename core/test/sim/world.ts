@@ -1,6 +1,8 @@
 import * as core from '@robustmq/core';
-import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { decodeRecords, forEachBatch } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal/cluster';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { SERVICE_RETURNS_MS } from '../../../test/support/service-returns.ts';
 import { batch, DEFAULTS } from '../storage/harness.ts';
@@ -210,7 +212,7 @@ export class World {
 
   async #scenario() {
     this.weather.calm = true;
-    await this.#core.foundCluster(this.meta, { id: 'sim', founder: 1, random: this.random });
+    await initCluster(this.meta, { id: 'sim', founder: 1, random: this.random });
     this.#bucket = await this.#openBackingStore();
     await Promise.all(NODES.map((node) => this.#start(node)));
     for (const [name, engine] of Object.entries(TOPICS))

@@ -1,8 +1,8 @@
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { sleep } from '../../src/runtime/async/sleep.ts';
 import { cutLogs, whileHeld } from '../../src/snapshot/cut.ts';
 import { type PauseRequest, type PauseResponse, SnapshotPause } from '../../src/storage/snapshot-pause.ts';
-import { SeededRandom, VirtualClock } from '../../src/testing.ts';
 
 /**
  * The simulated transactions repeat three writes: a record in a user's log, the commit decision in the state topic,

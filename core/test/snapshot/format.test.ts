@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { decodeManifest, encodeManifest } from '../../src/snapshot/format.ts';
-import { SeededRandom } from '../../src/testing.ts';
 
 const page = { sha256: 'ab'.repeat(32), bytes: 7 };
 const MANIFEST = {

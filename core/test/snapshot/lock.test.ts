@@ -1,7 +1,7 @@
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { SnapshotFolder } from '../../src/snapshot/folder.ts';
 import { withLock } from '../../src/snapshot/lock.ts';
-import { SeededRandom, VirtualClock } from '../../src/testing.ts';
 
 const HOUR = 3_600_000;
 

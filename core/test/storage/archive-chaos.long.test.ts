@@ -3,9 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
   type Clock,
+  decodeRecords,
   type EngineDefinition,
+  forEachBatch,
   isStorageError,
-  lockDirectory,
   type Meta,
   nodeFileSystem,
   noopMetrics,
@@ -17,8 +18,9 @@ import {
   systemRandom,
   type TopicOverrides,
 } from '@robustmq/core';
-import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { lockDirectory } from '@robustmq/core/internal/runtime';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import localFile from '@robustmq/engine-local-file';
 import { expect, it } from 'vitest';
 import { Moves } from '../../src/archive/moves/moves.ts';

@@ -1,6 +1,5 @@
 import {
   type EngineDefinition,
-  type EngineInstance,
   type Meta,
   type Shard,
   StorageError,
@@ -8,6 +7,7 @@ import {
   systemClock,
   type TopicSettings,
 } from '@robustmq/core';
+import type { EngineInstance } from '@robustmq/core/internal/engine';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { Moves } from '../../src/archive/moves/moves.ts';
 import type { LogShard } from '../../src/shard/shard.ts';

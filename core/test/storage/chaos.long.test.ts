@@ -6,7 +6,8 @@ import {
   type Shard,
   StorageError,
 } from '@robustmq/core';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { describe, expect, it } from 'vitest';
 import { cases } from '../../../test/support/seeds.ts';

@@ -1,4 +1,4 @@
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { SegmentStats } from '../../src/chain/chain.ts';
 import { ShardState } from '../../src/shard/state/shard-state.ts';

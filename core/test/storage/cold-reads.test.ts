@@ -1,5 +1,5 @@
 import type { StorageError } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, it } from 'vitest';
 import { ColdReads } from '../../src/shard/read/cold-reads.ts';
 

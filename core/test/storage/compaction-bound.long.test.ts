@@ -1,5 +1,5 @@
 import { encodeBatch, systemClock } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { afterEach, expect, it } from 'vitest';
 import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { openNode } from './harness.ts';

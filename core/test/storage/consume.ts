@@ -1,4 +1,5 @@
-import { decodeRecords, forEachBatch, isControl, isTransactional } from '@robustmq/core';
+import { decodeRecords, forEachBatch } from '@robustmq/core';
+import { isControl, isTransactional } from '@robustmq/core/internal/batch';
 import { endingOf } from '../../src/batch/transactions/control-batch.ts';
 
 /**

@@ -1,5 +1,6 @@
-import { expiresAt, restoreArchive, type StoredRecord, systemClock, systemRandom, verifyArchive } from '@robustmq/core';
-import { decodeRecords, encodeBatch, forEachBatch } from '@robustmq/core/batch';
+import { decodeRecords, encodeBatch, forEachBatch, type StoredRecord, systemClock, systemRandom } from '@robustmq/core';
+import { restoreArchive, verifyArchive } from '@robustmq/core/internal/archive';
+import { expiresAt } from '@robustmq/core/internal/broker';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { compact } from '../../src/shard/compaction/compact.ts';
 import { mapKeys } from '../../src/shard/compaction/map-keys.ts';

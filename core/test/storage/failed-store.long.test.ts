@@ -1,5 +1,7 @@
-import { type EngineInstance, type MaintainOptions, noopMetrics, StorageError } from '@robustmq/core';
-import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
+import { type MaintainOptions, noopMetrics, StorageError } from '@robustmq/core';
+import type { EngineInstance } from '@robustmq/core/internal/engine';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, describe, expect, it } from 'vitest';
 import { segmentIdPrefix } from '../../src/chain/chain.ts';
 import type { LogShard } from '../../src/shard/shard.ts';

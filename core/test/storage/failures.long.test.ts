@@ -1,8 +1,6 @@
 import { crc32c } from '@node-rs/crc32';
 import {
   type EngineDefinition,
-  type EngineInstance,
-  lagFrom,
   type Meta,
   type MetaCommitResult,
   type MetaMutation,
@@ -10,7 +8,10 @@ import {
   type StorageEngine,
   StorageError,
 } from '@robustmq/core';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { lagFrom } from '@robustmq/core/internal/broker';
+import type { EngineInstance } from '@robustmq/core/internal/engine';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { afterEach, describe, expect, it } from 'vitest';
 import { batch, type Node, openInstanceOf, openMemoryInstance, openNode, readAll, shardOf } from './harness.ts';

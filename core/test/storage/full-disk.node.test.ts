@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { ALL_INTERNAL_TOPICS, NAME_INDEX_TOPIC } from '@robustmq/core/internal';
+import { ALL_INTERNAL_TOPICS, NAME_INDEX_TOPIC } from '@robustmq/core/internal/broker';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { relievePressure } from '../../src/shard/upkeep/pressure.ts';
 import { ArchiveWorld, MINUTE } from './archive-world.ts';

@@ -1,7 +1,8 @@
 import {
+  decodeRecords,
   type EngineDefinition,
-  type EngineInstance,
   encodeBatch,
+  forEachBatch,
   type Meta,
   noopMetrics,
   openInstance,
@@ -16,7 +17,7 @@ import {
   type TopicPolicy,
   type TopicSettings,
 } from '@robustmq/core';
-import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
+import type { EngineInstance } from '@robustmq/core/internal/engine';
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 

@@ -1,5 +1,5 @@
-import { encodeBatch } from '@robustmq/core/batch';
-import { holdAnnotations, TABLE_HOLD } from '@robustmq/core/internal';
+import { encodeBatch } from '@robustmq/core';
+import { holdAnnotations, TABLE_HOLD } from '@robustmq/core/internal/settings';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { relievePressure } from '../../src/shard/upkeep/pressure.ts';
 import { dropOldest } from '../../src/shard/upkeep/retention.ts';

@@ -1,5 +1,5 @@
-import { encodeBatch } from '@robustmq/core/batch';
-import { holdAnnotations } from '@robustmq/core/internal';
+import { encodeBatch } from '@robustmq/core';
+import { holdAnnotations } from '@robustmq/core/internal/settings';
 import { expect, onTestFinished, test } from 'vitest';
 import { ShelfWorld } from '../archive/shelf-world.ts';
 

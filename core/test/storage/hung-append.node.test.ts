@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { batch, openNode, readAll, shardOf } from './harness.ts';
 

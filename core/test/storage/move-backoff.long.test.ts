@@ -1,5 +1,6 @@
 import { type EngineDefinition, type EngineHealth, StorageError } from '@robustmq/core';
-import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Backoffs } from '../../src/shard/backoffs.ts';

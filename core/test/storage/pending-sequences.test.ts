@@ -1,5 +1,5 @@
 import { readHeader } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, it } from 'vitest';
 import { Producers } from '../../src/shard/state/producers.ts';
 import { PendingSequences } from '../../src/shard/write/pending-sequences.ts';

@@ -1,5 +1,6 @@
-import { encodeBatch } from '@robustmq/core/batch';
-import { holdAnnotations, servicesOf } from '@robustmq/core/internal';
+import { encodeBatch } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { holdAnnotations } from '@robustmq/core/internal/settings';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { isPinned, Pins } from '../../src/shard/pins.ts';
 import { deleteSegment } from '../../src/shard/upkeep/deletion.ts';

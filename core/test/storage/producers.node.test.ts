@@ -1,4 +1,5 @@
-import { isStorageError, readHeader, StorageError, viewOf, writeCrc } from '@robustmq/core';
+import { isStorageError, readHeader, StorageError } from '@robustmq/core';
+import { viewOf, writeCrc } from '@robustmq/core/internal/batch';
 import { expect, it, onTestFinished } from 'vitest';
 import { batch, openNode, readAll, shardOf } from './harness.ts';
 

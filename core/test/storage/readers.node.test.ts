@@ -1,6 +1,7 @@
-import { StorageError } from '@robustmq/core';
-import { encodeBatch } from '@robustmq/core/batch';
-import { holdAnnotations, Readers, servicesOf } from '@robustmq/core/internal';
+import { encodeBatch, StorageError } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { holdAnnotations } from '@robustmq/core/internal/settings';
+import { Readers } from '@robustmq/core/internal/shard';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ArchiveWorld } from './archive-world.ts';
 

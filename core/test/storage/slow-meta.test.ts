@@ -1,4 +1,5 @@
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, it, vi } from 'vitest';
 import { liveKey, type SegmentRow } from '../../src/chain/chain.ts';
 import { ChainStore } from '../../src/shard/chain-store.ts';

@@ -1,4 +1,4 @@
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test, vi } from 'vitest';
 import { sleep } from '../../src/runtime/async/sleep.ts';
 import { Surveys } from '../../src/shard/readers/surveys.ts';

@@ -1,5 +1,5 @@
 import { encodeBatch } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { afterEach, expect, it } from 'vitest';
 import { cases } from '../../../test/support/seeds.ts';
 import { ArchiveWorld } from './archive-world.ts';

@@ -1,6 +1,6 @@
-import { encodeBatch, isStorageError, isVisibleToReaders, nextOffset } from '@robustmq/core';
-import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
-import { SeededRandom } from '@robustmq/core/testing';
+import { decodeRecords, encodeBatch, forEachBatch, isStorageError, nextOffset } from '@robustmq/core';
+import { isVisibleToReaders } from '@robustmq/core/internal/shard';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { afterEach, describe, expect, it } from 'vitest';
 import { cases } from '../../../test/support/seeds.ts';
 import { ArchiveWorld } from './archive-world.ts';

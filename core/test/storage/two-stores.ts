@@ -1,13 +1,8 @@
-import {
-  type EngineCapabilities,
-  type EngineDefinition,
-  type EngineInstance,
-  type Shard,
-  type Storage,
-  StorageError,
-  sleep,
-} from '@robustmq/core';
-import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
+import { type EngineCapabilities, type EngineDefinition, type Shard, type Storage, StorageError } from '@robustmq/core';
+import type { EngineInstance } from '@robustmq/core/internal/engine';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { durableMemoryEngine } from './durable-memory-engine.ts';
 import { openInstanceOf, openNode } from './harness.ts';
 

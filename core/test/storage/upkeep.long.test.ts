@@ -1,7 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { DeletionClock, encodeBatch, type StorageOptions, systemClock, type Topic } from '@robustmq/core';
-import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { decodeRecords, encodeBatch, forEachBatch, type StorageOptions, systemClock, type Topic } from '@robustmq/core';
+import { DeletionClock } from '@robustmq/core/internal/runtime';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, describe, expect, it } from 'vitest';
 import { cases } from '../../../test/support/seeds.ts';
 import { memberClock } from '../cluster/member-clock.ts';

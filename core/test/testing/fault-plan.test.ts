@@ -1,8 +1,9 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { nodeFileSystem, type SyncFileSystem } from '@robustmq/core';
-import { FaultPlan, faultyFileSystem } from '@robustmq/core/testing';
+import { nodeFileSystem } from '@robustmq/core';
+import type { SyncFileSystem } from '@robustmq/core/internal/runtime';
+import { FaultPlan, faultyFileSystem } from '@robustmq/core/internal/testing';
 import { expect, onTestFinished, test } from 'vitest';
 
 async function setUp() {

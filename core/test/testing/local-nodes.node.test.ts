@@ -1,5 +1,5 @@
 import { StorageError, systemClock } from '@robustmq/core';
-import { LocalNodes } from '@robustmq/core/testing';
+import { LocalNodes } from '@robustmq/core/internal/testing';
 import { expect, it } from 'vitest';
 
 it('in-process nodes answer each other and report typed errors', async () => {

@@ -11,7 +11,7 @@ import {
   SeededRandom,
   SparseBytes,
   type Survivors,
-} from '@robustmq/core/testing';
+} from '@robustmq/core/internal/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 
 const allSurvive: Survivors = { names: (count) => count, sector: () => true, resized: () => true };

@@ -1,5 +1,6 @@
-import { type Counter, type Metrics, noopMetrics, type SegmentUsage, type Topic, TopicUsage } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { type Counter, type Metrics, noopMetrics, type SegmentUsage, type Topic } from '@robustmq/core';
+import { TopicUsage } from '@robustmq/core/internal/storage';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { segmentId } from '../../src/chain/chain.ts';
 

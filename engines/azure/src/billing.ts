@@ -1,4 +1,5 @@
-import { type Billing, type ClassBill, classBill, PLAIN_BILL } from '@robustmq/engine-objects';
+import { type Billing, type ClassBill, classBill } from '@robustmq/engine-objects';
+import { PLAIN_BILL } from '@robustmq/engine-objects/internal';
 import { type AzureSettings, HOT_PRICES } from './settings.ts';
 
 /** Azure has announced this minimum billed size for the Cool and Cold tiers. It may not apply to an account yet. */

@@ -1,5 +1,6 @@
 import type { JsonSchema } from '@robustmq/core';
-import { OBJECT_PROPERTIES, type ObjectSettings, type Prices, pricesSchema, text } from '@robustmq/engine-objects';
+import { OBJECT_PROPERTIES, type ObjectSettings, type Prices, pricesSchema } from '@robustmq/engine-objects';
+import { text } from '@robustmq/engine-objects/internal';
 
 /** The schema below has the description and the default of each setting. */
 export interface AzureSettings extends ObjectSettings {

@@ -1,5 +1,5 @@
 import type { TableLocation } from '@robustmq/core';
-import { tablesFolder } from '@robustmq/engine-objects';
+import { tablesFolder } from '@robustmq/engine-objects/internal';
 import { accountOf } from './account.ts';
 import type { AzureSettings } from './settings.ts';
 

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import { setDefaultCACertificates } from 'node:tls';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { backendOf } from '../src/backend.ts';
 import { mockService } from './support/mock-service.ts';

@@ -3,7 +3,7 @@ import { isAbsolute, resolve } from 'node:path';
 import tls, { createSecureContext } from 'node:tls';
 import { pathToFileURL } from 'node:url';
 import { type Clock, type Logger, StorageError } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import type { Hints, ObjectBackend } from '@robustmq/engine-objects';
 import { checkSettings, type HdfsSettings } from './settings.ts';
 import { HdfsStore } from './store.ts';

@@ -1,8 +1,9 @@
 /** Stores segments in HDFS over WebHDFS, in a small number of large files. See README.md. */
 
 import { defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
-import { CORE_VERSION } from '@robustmq/core/internal';
-import { forecast, MAX_BATCH_BYTES, openObjectArchive, openObjectProbe, openObjects } from '@robustmq/engine-objects';
+import { CORE_VERSION } from '@robustmq/core/internal/runtime';
+import { forecast, MAX_BATCH_BYTES, openObjects } from '@robustmq/engine-objects';
+import { openObjectArchive, openObjectProbe } from '@robustmq/engine-objects/internal';
 import { backendOf, checkConfig } from './backend.ts';
 import { type HdfsSettings, objectSettings, SETTINGS_SCHEMA } from './settings.ts';
 

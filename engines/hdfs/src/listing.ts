@@ -1,10 +1,5 @@
-import {
-  type CallOptions,
-  type FileStore,
-  type ListedObject,
-  type ListOptions,
-  StoreError,
-} from '@robustmq/engine-objects';
+import { type CallOptions, type ListedObject, type ListOptions, StoreError } from '@robustmq/engine-objects';
+import type { FileStore } from '@robustmq/engine-objects/internal';
 import { Paths } from './paths.ts';
 import type { WebHdfs } from './webhdfs/client.ts';
 import type { FileStatus } from './webhdfs/responses.ts';

@@ -1,5 +1,6 @@
 import { type JsonSchema, StorageError } from '@robustmq/core';
-import { duration, OBJECT_PROPERTIES, type ObjectSettings, size, text, wholeNumber } from '@robustmq/engine-objects';
+import { OBJECT_PROPERTIES, type ObjectSettings } from '@robustmq/engine-objects';
+import { duration, size, text, wholeNumber } from '@robustmq/engine-objects/internal';
 
 const MiB = 1024 * 1024;
 

@@ -7,14 +7,13 @@
 
 import type { Logger } from '@robustmq/core';
 import {
-  type AppendOptions,
   type CallOptions,
-  type FileStore,
   type ListOptions,
   type ObjectInfo,
   type PutOptions,
   StoreError,
 } from '@robustmq/engine-objects';
+import type { AppendOptions, FileStore } from '@robustmq/engine-objects/internal';
 import { Listing } from './listing.ts';
 import { Paths } from './paths.ts';
 import type { WebHdfs } from './webhdfs/client.ts';

@@ -1,5 +1,5 @@
-import { VirtualClock } from '@robustmq/core/testing';
-import type { FileStore } from '@robustmq/engine-objects';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import type { FileStore } from '@robustmq/engine-objects/internal';
 import { afterEach, expect, test } from 'vitest';
 import { backendOf } from '../src/backend.ts';
 import { type HttpFs, startHttpFs } from './support/http-fs.ts';

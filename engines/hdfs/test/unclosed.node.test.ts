@@ -1,5 +1,5 @@
 import { buffer } from 'node:stream/consumers';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { backendOf } from '../src/backend.ts';
 import { byOp, json, type Responder, redirectTo, remoteException, startMockServer } from './support/mock-server.ts';

@@ -1,16 +1,16 @@
 import {
   type Clock,
-  hasRole,
   isStorageError,
   type Nodes,
-  Pace,
   type RegisteredNode,
   type SegmentCensus,
   type SegmentConfigs,
   type SegmentId,
   StorageError,
 } from '@robustmq/core';
-import { countMachines, JSON_CODEC, Service } from '@robustmq/core/internal';
+import { countMachines, hasRole } from '@robustmq/core/internal/broker';
+import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { REQUEST_TIMEOUT_MS } from './limits.ts';
 import type { Members } from './members.ts';
 import { isAmong } from './placement.ts';

@@ -1,5 +1,5 @@
 import type { Clock } from '@robustmq/core';
-import { Semaphore, settlesWithin } from '@robustmq/core/internal';
+import { Semaphore, settlesWithin } from '@robustmq/core/internal/runtime';
 import { GRACE_MS, REPLICA_TIMEOUT_MS } from './limits.ts';
 import type { Members } from './members.ts';
 import type { SegmentRow } from './rows.ts';

@@ -10,15 +10,14 @@ import {
   type MaintainOptions,
   type Random,
   type Recovered,
-  type RetryingMeta,
   type SegmentId,
   type SegmentReader,
   type SegmentWriter,
   type StorageEngine,
   StorageError,
-  sleep,
 } from '@robustmq/core';
-import { lruCache } from '@robustmq/core/internal';
+import type { RetryingMeta } from '@robustmq/core/internal/meta';
+import { lruCache, sleep } from '@robustmq/core/internal/runtime';
 import { IdLocks } from '@robustmq/engine-segment-store';
 import { newCopyName } from './copy-name.ts';
 import type { CreationQueue } from './creation-queue.ts';

@@ -1,4 +1,5 @@
-import { type EngineForecast, type ForecastLoad, retainedBytes, storageForecast } from '@robustmq/core';
+import { type EngineForecast, type ForecastLoad, storageForecast } from '@robustmq/core';
+import { retainedBytes } from '@robustmq/core/internal/engine';
 import { DEFAULT_SETTINGS, type JournalSettings, replicasOf, writeQuorumOf } from './settings.ts';
 
 /** The disks that a load needs, and what the shards' owners send to replicas in other zones. */

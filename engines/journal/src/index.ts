@@ -3,7 +3,7 @@
  */
 
 import { defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
-import { CORE_VERSION } from '@robustmq/core/internal';
+import { CORE_VERSION } from '@robustmq/core/internal/runtime';
 import { forecast } from './forecast.ts';
 import { MAX_BATCH_BYTES } from './limits.ts';
 import { openJournal } from './open.ts';
@@ -11,7 +11,7 @@ import { checkJournal, checkTopic, type JournalSettings, SEGMENT_SCHEMA, SETTING
 
 export type { JournalSettings } from './settings.ts';
 
-export const journal: EngineDefinition<Partial<JournalSettings>> = defineEngine<Partial<JournalSettings>>({
+const journal: EngineDefinition<Partial<JournalSettings>> = defineEngine<Partial<JournalSettings>>({
   name: 'journal',
   apiVersion: ENGINE_API_VERSION,
   version: CORE_VERSION,

@@ -1,16 +1,16 @@
 import { isDeepStrictEqual } from 'node:util';
 import {
   type Clock,
-  hasRole,
   isStorageError,
   type Logger,
   type Nodes,
   type NodeTraits,
   type Random,
   type RegisteredNode,
-  type RetryingMeta,
   StorageError,
 } from '@robustmq/core';
+import { hasRole } from '@robustmq/core/internal/broker';
+import type { RetryingMeta } from '@robustmq/core/internal/meta';
 import type { Member } from './placement.ts';
 import type { ReplicaPort } from './replica/port.ts';
 import { RemoteReplica, type RemoteReplicaOptions } from './replica/remote-replica.ts';

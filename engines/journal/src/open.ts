@@ -3,11 +3,12 @@ import {
   type DirectoryMarker,
   type EngineContext,
   isStorageError,
-  RetryingMeta,
   type StorageEngine,
   StorageError,
 } from '@robustmq/core';
-import { combiningMeta, registerPools, type WalEndContext } from '@robustmq/core/internal';
+import { combiningMeta, RetryingMeta } from '@robustmq/core/internal/meta';
+import type { WalEndContext } from '@robustmq/core/internal/recovery';
+import { registerPools } from '@robustmq/core/internal/runtime';
 import { openSegmentStore } from '@robustmq/engine-segment-store';
 import { Census } from './census.ts';
 import { CreationQueue } from './creation-queue.ts';

@@ -3,7 +3,7 @@
  * so each can act independently.
  */
 import type { SegmentId } from '@robustmq/core';
-import { countMachines } from '@robustmq/core/internal';
+import { countMachines } from '@robustmq/core/internal/broker';
 import { type Disk, isSameDisk } from './rows.ts';
 import type { Space } from './space.ts';
 

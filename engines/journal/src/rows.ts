@@ -8,8 +8,9 @@
  *     fold/<copy>     core's latest checkpoint of an open segment; deleted when the segment is sealed or deleted
  */
 
-import { type NodeTraits, type RowCodec, rowCodec, type SegmentCheckpoint } from '@robustmq/core';
-import { traitsOf } from '@robustmq/core/internal';
+import type { NodeTraits, SegmentCheckpoint } from '@robustmq/core';
+import { traitsOf } from '@robustmq/core/internal/broker';
+import { type RowCodec, rowCodec } from '@robustmq/core/internal/meta';
 
 export interface EnsembleRow {
   readonly id: string;

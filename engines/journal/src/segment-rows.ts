@@ -1,5 +1,5 @@
-import type { Meta, MetaEntry, MetaMutation, Random, RetryingMeta, SegmentCheckpoint, SegmentId } from '@robustmq/core';
-import { pagesOf } from '@robustmq/core/internal';
+import type { Meta, MetaEntry, MetaMutation, Random, SegmentCheckpoint, SegmentId } from '@robustmq/core';
+import { pagesOf, type RetryingMeta } from '@robustmq/core/internal/meta';
 import { CHECKPOINT_PREFIX, checkpointCodec, SEGMENT_PREFIX, type SegmentRow, segmentCodec } from './rows.ts';
 
 const PAGE_SIZE = 1000;

@@ -6,7 +6,7 @@ import {
   type SegmentId,
   StorageError,
 } from '@robustmq/core';
-import { countMachines } from '@robustmq/core/internal';
+import { countMachines } from '@robustmq/core/internal/broker';
 import { higherEpoch } from '@robustmq/engine-segment-store';
 import { isDamage } from './any-copy.ts';
 import { type GatherResult, gather } from './gather.ts';

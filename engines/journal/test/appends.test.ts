@@ -1,5 +1,6 @@
-import { decodeNodeMessage, encodeBatch, encodeNodeMessage, StorageError } from '@robustmq/core';
-import { LocalNodes, VirtualClock } from '@robustmq/core/testing';
+import { encodeBatch, StorageError } from '@robustmq/core';
+import { decodeNodeMessage, encodeNodeMessage } from '@robustmq/core/internal/runtime';
+import { LocalNodes, VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, test } from 'vitest';
 import { AppendEncoder, decodeAppends } from '../src/replica/append-message.ts';
 import { nextOf } from '../src/replica/batches.ts';

@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import { noopMetrics } from '@robustmq/core';
-import { LocalNodes } from '@robustmq/core/testing';
+import { LocalNodes } from '@robustmq/core/internal/testing';
 import journal from '../src/index.ts';
 
 export const SMALL_CONFIG = {

@@ -1,5 +1,8 @@
-import { foundCluster, metaOfInstance, noopMetrics, openInstance, openStorage, silentLogger } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { noopMetrics, openInstance, openStorage, silentLogger } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal/cluster';
+import { metaOfInstance } from '@robustmq/core/internal/engine';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { Process } from '../../../core/test/sim/process.ts';
 import { DEFAULTS } from '../../../core/test/storage/harness.ts';
 import journal from '../src/index.ts';
@@ -33,7 +36,7 @@ export class LargeCluster {
 
   static async found(config = {}) {
     const cluster = new LargeCluster(config);
-    await foundCluster(cluster.meta, { id: 'large', founder: 1, random: cluster.random });
+    await initCluster(cluster.meta, { id: 'large', founder: 1, random: cluster.random });
     return cluster;
   }
 

@@ -1,17 +1,10 @@
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import {
-  encodeBatch,
-  lockDirectory,
-  nodeFileSystem,
-  noopMetrics,
-  silentLogger,
-  systemClock,
-  systemRandom,
-} from '@robustmq/core';
-import { openDirectoryMarker } from '@robustmq/core/internal';
-import { LocalNodes, MemoryMeta } from '@robustmq/core/testing';
+import { encodeBatch, nodeFileSystem, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { lockDirectory, openDirectoryMarker } from '@robustmq/core/internal/runtime';
+import { LocalNodes } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, vi } from 'vitest';
 import journal from '../src/index.ts';
 import { GRACE_MS } from '../src/limits.ts';

@@ -1,7 +1,8 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { encodeBatch, sleep } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { encodeBatch } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { ensembleOf } from '../src/placement.ts';
 import { throttle } from '../src/upkeep/throttle.ts';

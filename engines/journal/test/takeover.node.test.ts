@@ -1,4 +1,5 @@
-import { systemClock as clock, RetryingMeta, StorageError, silentLogger, systemRandom } from '@robustmq/core';
+import { systemClock as clock, StorageError, silentLogger, systemRandom } from '@robustmq/core';
+import { RetryingMeta } from '@robustmq/core/internal/meta';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { SegmentRows } from '../src/segment-rows.ts';

@@ -1,4 +1,4 @@
-import { metaOfInstance } from '@robustmq/core';
+import { metaOfInstance } from '@robustmq/core/internal/engine';
 import { expect, test } from 'vitest';
 import { LargeCluster } from './large-cluster.ts';
 

@@ -1,8 +1,9 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { metaOfInstance, silentLogger, systemRandom } from '@robustmq/core';
-import { initCluster } from '@robustmq/core/internal';
+import { silentLogger, systemRandom } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal/cluster';
+import { metaOfInstance } from '@robustmq/core/internal/engine';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test } from 'vitest';

@@ -13,7 +13,7 @@ import {
   StorageError,
   type Timer,
 } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { Rest } from './draft.ts';
 import type { KeyValueEngine } from './engine.ts';
 import { PROBE_INTERVAL_MS } from './health.ts';

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { nodeFileSystem } from '@robustmq/core';
-import { LevelWrites } from '@robustmq/core/internal';
+import { LevelWrites } from '@robustmq/core/internal/runtime';
 import { DiskSpace } from './disk-space.ts';
 import { keyAfter, MAX_PAGE_ROWS } from './rows.ts';
 import type { Change, Entry, KeyRange, KeyValueStore } from './store.ts';

@@ -1,4 +1,5 @@
-import { type EngineContext, isStorageError, RetryingMeta, rowCodec, type StorageEngine } from '@robustmq/core';
+import { type EngineContext, isStorageError, type StorageEngine } from '@robustmq/core';
+import { RetryingMeta, rowCodec } from '@robustmq/core/internal/meta';
 import { ConnectingEngine, type Connector } from './connecting-engine.ts';
 import { isChangedStore } from './load.ts';
 

@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib';
-import { BATCH_HEADER_BYTES, StorageError } from '@robustmq/core';
+import { StorageError } from '@robustmq/core';
+import { BATCH_HEADER_BYTES } from '@robustmq/core/internal/batch';
 
 /**
  * The rows of the store. Numbers are big-endian, so that keys sort numerically.

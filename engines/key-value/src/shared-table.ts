@@ -1,5 +1,6 @@
-import { type EngineContext, StorageError, sleep } from '@robustmq/core';
-import type { UsageContext } from '@robustmq/core/internal';
+import { type EngineContext, StorageError } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
+import type { UsageContext } from '@robustmq/core/internal/storage';
 import { Draft, writerOf } from './draft.ts';
 import { initialize, isChangedStore, loadEach, loadMarkers, loadMedium } from './load.ts';
 import {

@@ -1,5 +1,6 @@
 import { describeError, type EngineContext, isStorageError, StorageError } from '@robustmq/core';
-import { type LeaseContext, type StoreLease, settlesWithin } from '@robustmq/core/internal';
+import type { LeaseContext, StoreLease } from '@robustmq/core/internal/engine';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { type Limits, resolveLimits, splitChanges } from './limits.ts';
 import { keyAfter, leaseKey, MAX_PAGE_ROWS, MEDIUM_KEY, RESERVE_SIZE_KEY, rangeOf } from './rows.ts';
 import type { Change, Condition, KeyRange, KeyValueStore } from './store.ts';

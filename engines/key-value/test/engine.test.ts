@@ -1,5 +1,5 @@
-import { sleep } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, test, vi } from 'vitest';
 import { batchAt, CREATE, dataKeys, drive, type Link, maintain, openOn } from './instance.ts';
 import { MemoryStore } from './memory-store.ts';

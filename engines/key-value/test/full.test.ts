@@ -1,5 +1,5 @@
 import { nodeFileSystem, type StorageEngine } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { DiskSpace } from '../src/disk-space.ts';
 import type { Change, Condition } from '../src/index.ts';

@@ -10,7 +10,8 @@ import {
   type StorageEngine,
   silentLogger,
 } from '@robustmq/core';
-import { MemoryMeta, type VirtualClock } from '@robustmq/core/testing';
+import type { VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { defineKeyValueEngine, type KeyValueStore } from '../src/index.ts';
 import type { MemoryStore } from './memory-store.ts';
 

@@ -1,6 +1,7 @@
 /** A shared store fails over to a replica that lacks the newest appends. */
-import { foundCluster } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { initCluster } from '@robustmq/core/internal/cluster';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { Process } from '../../../core/test/sim/process.ts';
 import { batch, openNode, readAll, shardOf } from '../../../core/test/storage/harness.ts';
@@ -24,7 +25,7 @@ async function afterLoss({ kept = 2, durability = 'fsync', nodes = 1, isShared =
     const { storage } = await run(openNode({ ...world, nodeId, engines, peers, defaults: { engine: 'test' } }));
     running.set(nodeId, { storage, process });
   };
-  if (nodes > 1) await foundCluster(meta, { id: 'test', founder: 1, random });
+  if (nodes > 1) await initCluster(meta, { id: 'test', founder: 1, random });
   for (let id = 1; id <= nodes; id++) await start(id);
   await clock.advance(2000);
   await run(running.get(1).storage.createTopic('t'));

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { MAX_STATE_BYTES, type StorageEngine } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, test } from 'vitest';
 import type { StoreLimits } from '../src/index.ts';
 import { decodeRow, encodeRow } from '../src/rows.ts';

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
-import { isStorageError, type OpenEngineInstance, type StorageEngine, sleep } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { isStorageError, type OpenEngineInstance, type StorageEngine } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { test } from 'vitest';
 import {
   batchAt,

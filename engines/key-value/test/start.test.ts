@@ -1,5 +1,6 @@
-import { sleep } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test, vi } from 'vitest';
 import { segmentCodec, segmentKey } from '../../../core/src/chain/chain.ts';
 import { batchAt, CREATE, drive, type Link, openOn } from './instance.ts';

@@ -1,20 +1,15 @@
 /** Stores segments on a local disk of this node, in a dedicated segment store. */
 
-import {
-  defineEngine,
-  ENGINE_API_VERSION,
-  type EngineDefinition,
-  retainedBytes,
-  storageForecast,
-} from '@robustmq/core';
-import { CORE_VERSION } from '@robustmq/core/internal';
+import { defineEngine, ENGINE_API_VERSION, type EngineDefinition, storageForecast } from '@robustmq/core';
+import { retainedBytes } from '@robustmq/core/internal/engine';
+import { CORE_VERSION } from '@robustmq/core/internal/runtime';
 import { checkSettings, MAX_BATCH_BYTES } from '@robustmq/engine-segment-store';
 import { openLocalFile } from './open.ts';
 import { DEFAULT_SETTINGS, type LocalFileSettings, SETTINGS_SCHEMA } from './settings.ts';
 
 export type { LocalFileSettings } from './settings.ts';
 
-export const localFile: EngineDefinition<Partial<LocalFileSettings>> = defineEngine<Partial<LocalFileSettings>>({
+const localFile: EngineDefinition<Partial<LocalFileSettings>> = defineEngine<Partial<LocalFileSettings>>({
   name: 'local-file',
   apiVersion: ENGINE_API_VERSION,
   version: CORE_VERSION,

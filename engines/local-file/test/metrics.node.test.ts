@@ -1,7 +1,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { lockDirectory, nodeFileSystem, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { nodeFileSystem, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { lockDirectory } from '@robustmq/core/internal/runtime';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import localFile from '../src/index.ts';

@@ -1,5 +1,5 @@
 import { type EngineHealth, type Metrics, StorageError } from '@robustmq/core';
-import { registerPools } from '@robustmq/core/internal';
+import { registerPools } from '@robustmq/core/internal/runtime';
 
 /**
  * Above this fraction of the limit, the engine reports memory pressure, and core drops old segments. The pressure ends

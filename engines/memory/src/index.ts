@@ -1,13 +1,8 @@
 /** Stores segments in process memory, for data that may be lost when the process ends. See README.md. */
 
-import {
-  defineEngine,
-  ENGINE_API_VERSION,
-  type EngineDefinition,
-  retainedBytes,
-  storageForecast,
-} from '@robustmq/core';
-import { CORE_VERSION } from '@robustmq/core/internal';
+import { defineEngine, ENGINE_API_VERSION, type EngineDefinition, storageForecast } from '@robustmq/core';
+import { retainedBytes } from '@robustmq/core/internal/engine';
+import { CORE_VERSION } from '@robustmq/core/internal/runtime';
 import type { MemoryConfig } from './config.ts';
 import { MemoryEngine } from './memory-engine.ts';
 

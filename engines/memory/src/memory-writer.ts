@@ -5,7 +5,7 @@ import {
   type SegmentState,
   StorageError,
 } from '@robustmq/core';
-import { type BuiltInWriter, registerBuiltIn, type WriteListener } from '@robustmq/core/internal';
+import { type BuiltInWriter, registerBuiltIn, type WriteListener } from '@robustmq/core/internal/engine';
 import type { Budget } from './budget.ts';
 import { MemoryReader } from './memory-reader.ts';
 import type { Segment } from './segment.ts';

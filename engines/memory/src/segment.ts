@@ -5,7 +5,7 @@ import {
   type SegmentRead,
   StorageError,
 } from '@robustmq/core';
-import { peekHeader } from '@robustmq/core/internal';
+import { peekHeader } from '@robustmq/core/internal/batch';
 import type { Budget } from './budget.ts';
 import { lastIndexWhere, Slab } from './slab.ts';
 

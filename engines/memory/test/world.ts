@@ -1,13 +1,8 @@
 import { crc32c } from '@node-rs/crc32';
-import {
-  type EngineHealth,
-  guardEngine,
-  noopMetrics,
-  patchOffsetAndEpoch,
-  type StorageEngine,
-  silentLogger,
-} from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { type EngineHealth, noopMetrics, patchOffsetAndEpoch, type StorageEngine, silentLogger } from '@robustmq/core';
+import { guardEngine } from '@robustmq/core/internal/engine';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import memory from '@robustmq/engine-memory';
 
 export const MiB: number = 1024 * 1024;

@@ -16,7 +16,8 @@ import {
   type ShelvedSegment,
   StorageError,
 } from '@robustmq/core';
-import { isOverwriteRefusal, runningOwner } from '@robustmq/core/internal';
+import { runningOwner } from '@robustmq/core/internal/engine';
+import { isOverwriteRefusal } from '@robustmq/core/internal/runtime';
 import type { ObjectBackend } from './backend.ts';
 import { blobsIn } from './blobs.ts';
 import { clustersIn, findSingleCluster } from './clusters.ts';

@@ -1,6 +1,6 @@
 /** Finds the clusters that have a folder in a store. */
-import { type ArchiveReader, RobustError, readManifest, StorageError } from '@robustmq/core';
-import { describeClusters } from '@robustmq/core/internal';
+import { type ArchiveReader, RobustError, StorageError } from '@robustmq/core';
+import { describeClusters, readManifest } from '@robustmq/core/internal/archive';
 import type { ObjectBackend } from './backend.ts';
 import { LIST_PAGE_SIZE, listPages } from './store/list-pages.ts';
 import type { RetryingStore } from './store/retrying.ts';

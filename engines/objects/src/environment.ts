@@ -1,4 +1,5 @@
-import type { Clock, Logger, Random, RetryingMeta, SegmentReader } from '@robustmq/core';
+import type { Clock, Logger, Random, SegmentReader } from '@robustmq/core';
+import type { RetryingMeta } from '@robustmq/core/internal/meta';
 import type { ObjectNames } from './keys.ts';
 import type { Place, SegmentRow } from './meta/rows.ts';
 import type { WriterSession } from './meta/writer-session.ts';

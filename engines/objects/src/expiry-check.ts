@@ -1,5 +1,5 @@
 import type { Clock } from '@robustmq/core';
-import { RecentCheck } from '@robustmq/core/internal';
+import { RecentCheck } from '@robustmq/core/internal/runtime';
 import type { ObjectBackend } from './backend.ts';
 import type { Meter } from './store/meter.ts';
 

@@ -4,8 +4,8 @@
  * `compaction.ts`, and prices come from `meter.ts`. Retries, failovers and readers are not included.
  */
 
-import { type Clock, type EngineForecast, type ForecastLoad, retainedBytes, storageForecast } from '@robustmq/core';
-import { BILLED_GB } from '@robustmq/core/internal';
+import { type Clock, type EngineForecast, type ForecastLoad, storageForecast } from '@robustmq/core';
+import { BILLED_GB, retainedBytes } from '@robustmq/core/internal/engine';
 import { type Billing, type ClassBill, PLAIN_BILL } from './bill.ts';
 import { SMALL_SEGMENT_GROUP_BYTES, SMALL_SEGMENT_MAX_WAIT_MS } from './compaction.ts';
 import { isIndexReadInPieces, TAIL_BYTES } from './image/index-cache.ts';

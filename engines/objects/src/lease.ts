@@ -1,5 +1,5 @@
 import type { StorageError } from '@robustmq/core';
-import type { LeasedStore } from '@robustmq/core/internal';
+import type { LeasedStore } from '@robustmq/core/internal/engine';
 import { blobsIn } from './blobs.ts';
 import { LEASE_PREFIX, MARKER_OBJECT, type ObjectNames } from './keys.ts';
 import { storeErrorKindOf, unlessMissing } from './store/advice.ts';

@@ -4,7 +4,9 @@
  * stored there decides.
  */
 import { createHash } from 'node:crypto';
-import { type Clock, type Random, type RetryingMeta, StorageError, sleep } from '@robustmq/core';
+import { type Clock, type Random, StorageError } from '@robustmq/core';
+import type { RetryingMeta } from '@robustmq/core/internal/meta';
+import { sleep } from '@robustmq/core/internal/runtime';
 import type { ObjectBackend } from './backend.ts';
 import { LEASE_PREFIX, MARKER_OBJECT, markerAfter, type ObjectNames } from './keys.ts';
 import { MEDIUM_KEY, type MediumRow, mediumCodec, OBJECT_PREFIX, objectCodec, SEGMENT_PREFIX } from './meta/rows.ts';

@@ -1,5 +1,7 @@
-import { describeError, type EngineContext, RetryingMeta, type StorageEngine, type StorageError } from '@robustmq/core';
-import { descriptorsOf, type LeaseContext, registerPools } from '@robustmq/core/internal';
+import { describeError, type EngineContext, type StorageEngine, type StorageError } from '@robustmq/core';
+import type { LeaseContext } from '@robustmq/core/internal/engine';
+import { RetryingMeta } from '@robustmq/core/internal/meta';
+import { descriptorsOf, registerPools } from '@robustmq/core/internal/runtime';
 import type { ObjectBackend } from './backend.ts';
 import { Compaction } from './compaction.ts';
 import { ObjectEngine } from './engine.ts';

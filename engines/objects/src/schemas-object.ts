@@ -1,6 +1,6 @@
 /** The copy of the schema registry. It has one name, unless the store refuses to overwrite that. */
-import { type RowCodec, rowCodec } from '@robustmq/core';
-import { isOverwriteRefusal } from '@robustmq/core/internal';
+import { type RowCodec, rowCodec } from '@robustmq/core/internal/meta';
+import { isOverwriteRefusal } from '@robustmq/core/internal/runtime';
 import type { Environment } from './environment.ts';
 import { SCHEMAS_OBJECT, schemasObject } from './keys.ts';
 import type { ListedObject } from './store/port.ts';

@@ -1,5 +1,5 @@
 import { type Clock, type Random, StorageError } from '@robustmq/core';
-import { RecentCheck } from '@robustmq/core/internal';
+import { RecentCheck } from '@robustmq/core/internal/runtime';
 import { storeErrorKindOf } from './store/advice.ts';
 import type { RetryingStore } from './store/retrying.ts';
 

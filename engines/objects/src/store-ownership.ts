@@ -1,5 +1,6 @@
-import { StorageError, sleep } from '@robustmq/core';
-import { Backoff, RecentCheck, type StoreLease, settlesWithin } from '@robustmq/core/internal';
+import { StorageError } from '@robustmq/core';
+import type { StoreLease } from '@robustmq/core/internal/engine';
+import { Backoff, RecentCheck, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import { MARKER_OBJECT } from './keys.ts';
 import { Marker, type MarkerOptions, type Verdict } from './marker.ts';
 import { storeErrorKindOf } from './store/advice.ts';

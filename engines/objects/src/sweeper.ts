@@ -9,7 +9,9 @@
  * still arrive, so its orphans are deleted `orphanGraceMs` after it ended. They may hold deleted records, so the first
  * erasure check before that deletes them too.
  */
-import { deletionTime, isStorageError } from '@robustmq/core';
+
+import { isStorageError } from '@robustmq/core';
+import { deletionTime } from '@robustmq/core/internal/runtime';
 import type { Compaction } from './compaction.ts';
 import type { Environment } from './environment.ts';
 import { logObject, probeObjects, workFolder } from './keys.ts';

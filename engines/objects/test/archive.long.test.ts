@@ -1,19 +1,19 @@
 import {
-  type ArchiveManifest,
   type ArchiveReader,
   type Clock,
   type EngineContext,
   type EngineHealth,
+  forEachBatch,
   type Meta,
   noopMetrics,
   type Random,
   type StorageEngine,
   silentLogger,
   systemClock,
-  verifyArchive,
 } from '@robustmq/core';
-import { forEachBatch } from '@robustmq/core/batch';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { type ArchiveManifest, verifyArchive } from '@robustmq/core/internal/archive';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
 import { openObjectArchive } from '../src/archive.ts';
 import { openObjects } from '../src/open.ts';

@@ -1,5 +1,6 @@
 import { crc32c } from '@node-rs/crc32';
-import { BATCH_HEADER_BYTES, patchOffsetAndEpoch } from '@robustmq/core/batch';
+import { patchOffsetAndEpoch } from '@robustmq/core';
+import { BATCH_HEADER_BYTES } from '@robustmq/core/internal/batch';
 
 export interface SmallBatch {
   readonly base: number;

@@ -8,7 +8,8 @@ import {
   type StorageEngine,
   silentLogger,
 } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
 import { withBaseOffset } from '../../../conformance/src/batches.ts';
 import { readBack } from '../../../core/src/shard/upkeep/read-back.ts';

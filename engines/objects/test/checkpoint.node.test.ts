@@ -1,5 +1,6 @@
 import { noopMetrics, silentLogger, systemClock } from '@robustmq/core';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { openObjects } from '../src/open.ts';
 import { batch } from './batches.ts';

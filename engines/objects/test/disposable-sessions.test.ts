@@ -1,5 +1,6 @@
-import { RetryingMeta } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { RetryingMeta } from '@robustmq/core/internal/meta';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, it } from 'vitest';
 import { beginSession, endSession } from '../src/meta/writer-session.ts';
 

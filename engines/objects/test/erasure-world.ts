@@ -1,16 +1,18 @@
 /** Core and the object engine on the virtual clock, with the server's default settings. */
+
 import {
-  archivedBatches,
+  decodeRecords,
   defineEngine,
   ENGINE_API_VERSION,
+  forEachBatch,
   noopMetrics,
   openInstance,
   openStorage,
-  readManifest,
   silentLogger,
 } from '@robustmq/core';
-import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { archivedBatches, readManifest } from '@robustmq/core/internal/archive';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { advanceUntil } from '../../../core/test/advance-until.ts';
 import { durableMemoryEngine } from '../../../core/test/storage/durable-memory-engine.ts';
 import { batch, DEFAULTS, readAll } from '../../../core/test/storage/harness.ts';

@@ -1,5 +1,5 @@
 import type { StorageError } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import type { Placement } from '../src/image/format.ts';
 import { type ImageReader, type OpenImageOptions, openImage } from '../src/image/image-reader.ts';
 import { ImageBuilder, type ImageOptions, type ImageSummary } from '../src/image/image-writer.ts';

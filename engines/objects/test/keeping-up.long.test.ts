@@ -1,5 +1,6 @@
 import { type EngineDefinition, encodeBatch, noopMetrics, openInstance, silentLogger } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { durableMemoryEngine } from '../../../core/test/storage/durable-memory-engine.ts';
 import { openNode } from '../../../core/test/storage/harness.ts';

@@ -1,13 +1,14 @@
 import {
   type EngineContext,
+  forEachBatch,
   type Meta,
   noopMetrics,
   type StorageEngine,
   silentLogger,
   systemClock,
 } from '@robustmq/core';
-import { forEachBatch } from '@robustmq/core/batch';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { pointerPrefix, segmentCodec, segmentKey } from '../src/meta/rows.ts';
 import { openObjects } from '../src/open.ts';

@@ -1,5 +1,6 @@
 import { type EngineContext, type EngineHealth, noopMetrics, type StorageError, silentLogger } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, test, vi } from 'vitest';
 import { memberClock } from '../../../core/test/cluster/member-clock.ts';
 import type { ObjectBackend } from '../src/backend.ts';

@@ -1,5 +1,6 @@
 import { encodeBatch, noopMetrics, silentLogger } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, test, vi } from 'vitest';
 import { advanceUntil } from '../../../core/test/advance-until.ts';
 import { openObjects } from '../src/open.ts';

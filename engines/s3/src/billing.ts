@@ -1,4 +1,5 @@
-import { type Billing, type ClassBill, classBill, PLAIN_BILL } from '@robustmq/engine-objects';
+import { type Billing, type ClassBill, classBill } from '@robustmq/engine-objects';
+import { PLAIN_BILL } from '@robustmq/engine-objects/internal';
 import type { S3Settings } from './settings.ts';
 
 const MIN_BYTES = 128 * 1024;

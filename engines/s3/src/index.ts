@@ -1,16 +1,9 @@
 /** Stores segments in S3, MinIO or any S3-compatible store, within a request budget. See README.md. */
 
 import { defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
-import { CORE_VERSION } from '@robustmq/core/internal';
-import {
-  forecast,
-  MAX_BATCH_BYTES,
-  openObjectArchive,
-  openObjectBlobs,
-  openObjectProbe,
-  openObjects,
-  tablePrices,
-} from '@robustmq/engine-objects';
+import { CORE_VERSION } from '@robustmq/core/internal/runtime';
+import { forecast, MAX_BATCH_BYTES, openObjects } from '@robustmq/engine-objects';
+import { openObjectArchive, openObjectBlobs, openObjectProbe, tablePrices } from '@robustmq/engine-objects/internal';
 import { backendOf } from './backend.ts';
 import { billingOf } from './billing.ts';
 import { checkSettings, type S3Settings, SETTINGS_SCHEMA } from './settings.ts';

@@ -1,5 +1,6 @@
 import { type JsonSchema, StorageError } from '@robustmq/core';
-import { OBJECT_PROPERTIES, type ObjectSettings, text } from '@robustmq/engine-objects';
+import { OBJECT_PROPERTIES, type ObjectSettings } from '@robustmq/engine-objects';
+import { text } from '@robustmq/engine-objects/internal';
 
 /** The schema below has the description and the default of each setting. */
 export interface S3Settings extends ObjectSettings {

@@ -1,5 +1,5 @@
 import type { TableLocation } from '@robustmq/core';
-import { tablesFolder } from '@robustmq/engine-objects';
+import { tablesFolder } from '@robustmq/engine-objects/internal';
 import type { S3Settings } from './settings.ts';
 import { regionsOf } from './store/region.ts';
 

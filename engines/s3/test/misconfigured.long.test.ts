@@ -1,6 +1,7 @@
 import { Readable } from 'node:stream';
 import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
-import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { batch } from '../../objects/test/batches.ts';
 import { Bucket } from '../../objects/test/support/bucket.ts';

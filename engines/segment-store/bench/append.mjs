@@ -6,7 +6,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
-import { lockDirectory, nodeFileSystem, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { nodeFileSystem, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { lockDirectory } from '@robustmq/core/internal/runtime';
 import { openSegmentStore } from '../src/index.ts';
 
 const seconds = Number(process.argv[2] ?? 3);

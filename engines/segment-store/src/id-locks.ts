@@ -1,4 +1,4 @@
-import { KeyedLock } from '@robustmq/core/internal';
+import { KeyedLock } from '@robustmq/core/internal/runtime';
 
 /** Serializes operations per id. Different ids do not block each other. */
 export class IdLocks {

@@ -1,6 +1,7 @@
 import { dirname, join, resolve } from 'node:path';
 import { type EngineContext, StorageError } from '@robustmq/core';
-import { registerPools, type WalEndContext } from '@robustmq/core/internal';
+import type { WalEndContext } from '@robustmq/core/internal/recovery';
+import { registerPools } from '@robustmq/core/internal/runtime';
 import { Checkpointer } from './checkpointer.ts';
 import {
   applyLeftovers,

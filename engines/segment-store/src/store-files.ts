@@ -1,5 +1,5 @@
 import type { FileHandle, FileSystem } from '@robustmq/core';
-import { descriptorsOf } from '@robustmq/core/internal';
+import { descriptorsOf } from '@robustmq/core/internal/runtime';
 
 /** The files of the write-ahead log, its thread, the directory's lock and the segments that are being copied in. */
 const FIXED_DESCRIPTORS = 24;

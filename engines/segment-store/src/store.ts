@@ -13,7 +13,7 @@ import {
   type StorageEngine,
   StorageError,
 } from '@robustmq/core';
-import { errorMessage, unpooledCopy } from '@robustmq/core/internal';
+import { errorMessage, unpooledCopy } from '@robustmq/core/internal/runtime';
 import { removeFile } from './durable-file.ts';
 import type { EngineParts } from './engine-parts.ts';
 import { checkFiles, corruptSegmentError, fenceInLog, higherEpoch } from './fence.ts';

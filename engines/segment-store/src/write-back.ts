@@ -1,5 +1,5 @@
 import { type FileHandle, StorageError } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal';
+import { Condition } from '@robustmq/core/internal/runtime';
 import type { FileCache } from './file-cache.ts';
 import type { OpenSegment } from './segment/open-segment.ts';
 

@@ -1,5 +1,6 @@
 import { crc32c } from '@node-rs/crc32';
-import { BATCH_HEADER_BYTES, patchOffsetAndEpoch } from '@robustmq/core/batch';
+import { patchOffsetAndEpoch } from '@robustmq/core';
+import { BATCH_HEADER_BYTES } from '@robustmq/core/internal/batch';
 
 /** A batch of `count` records with only what storage inspects: header, CRC, and a payload that identifies it. */
 export function batch(base: number, payloadBytes = 100, count = 1, timestamp = 1000 + base): Buffer {

@@ -1,5 +1,5 @@
 import { nodeFileSystem, silentLogger } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, test } from 'vitest';
 import { type Checkpoint, decodeCheckpoint } from '../src/checkpoint.ts';
 import { Checkpointer, type CheckpointerOptions } from '../src/checkpointer.ts';

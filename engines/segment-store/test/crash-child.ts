@@ -2,7 +2,9 @@
  * Appends endlessly to several segments in the given directory, and prints each acknowledged offset to stdout. The test
  * kills it.
  */
-import { lockDirectory, nodeFileSystem, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+
+import { nodeFileSystem, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { lockDirectory } from '@robustmq/core/internal/runtime';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { openSegmentStore } from '../src/index.ts';
 import { batch } from './batches.ts';

@@ -1,5 +1,11 @@
 import { noopMetrics } from '@robustmq/core';
-import { type DiskImage, RecordedDisk, RecordedLog, recordedFileSystem, SeededRandom } from '@robustmq/core/testing';
+import {
+  type DiskImage,
+  RecordedDisk,
+  RecordedLog,
+  recordedFileSystem,
+  SeededRandom,
+} from '@robustmq/core/internal/testing';
 import { expect, test, vi } from 'vitest';
 import { seed } from '../../../test/support/seeds.ts';
 import { batch } from './batches.ts';

@@ -1,5 +1,5 @@
 import { noopMetrics, type SegmentWriter } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { SegmentStoreSettings } from '../src/settings.ts';
 import type { SegmentStore } from '../src/store.ts';

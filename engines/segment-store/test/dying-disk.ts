@@ -1,4 +1,4 @@
-import type { SyncFileSystem } from '@robustmq/core';
+import type { SyncFileSystem } from '@robustmq/core/internal/runtime';
 
 /** A file system for the worker that exits the thread at write number `dieAt`. With 0, the thread fails to start. */
 export async function createSyncFileSystem(options: {

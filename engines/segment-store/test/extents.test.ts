@@ -1,5 +1,5 @@
 import type { FileHandle } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { describe, expect, test } from 'vitest';
 import { Extents } from '../src/segment/extents.ts';
 import { LogFile } from '../src/wal/log-reads.ts';

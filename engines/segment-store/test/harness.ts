@@ -5,7 +5,6 @@ import {
   type Clock,
   type EngineHealth,
   type FileSystem,
-  lockDirectory,
   nodeFileSystem,
   noopMetrics,
   type SegmentWriter,
@@ -14,7 +13,9 @@ import {
   systemClock,
   systemRandom,
 } from '@robustmq/core';
-import { FaultPlan, faultyFileSystem, MemoryMeta } from '@robustmq/core/testing';
+import { lockDirectory } from '@robustmq/core/internal/runtime';
+import { FaultPlan, faultyFileSystem } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { onTestFinished } from 'vitest';
 import { openSegmentStore, type SegmentStoreSettings } from '../src/index.ts';
 

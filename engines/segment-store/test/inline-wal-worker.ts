@@ -1,4 +1,4 @@
-import type { SyncFileSystem } from '@robustmq/core';
+import type { SyncFileSystem } from '@robustmq/core/internal/runtime';
 import { CONTROL, type FromWorker, type ToWorker, type WorkerStart } from '../src/wal/channel.ts';
 import { GroupWriter, NoSpaceError } from '../src/wal/group-writer.ts';
 import type { Ring } from '../src/wal/ring.ts';

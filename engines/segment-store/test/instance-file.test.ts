@@ -1,4 +1,4 @@
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { describe, expect, test } from 'vitest';
 import { readInstance, writeInstance } from '../src/instance-file.ts';
 import { errorWithCode, MemoryDisk } from './memory-disk.ts';

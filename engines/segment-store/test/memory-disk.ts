@@ -1,5 +1,6 @@
 import { dirname } from 'node:path';
-import type { FileHandle, FileSystem, SyncFileSystem } from '@robustmq/core';
+import type { FileHandle, FileSystem } from '@robustmq/core';
+import type { SyncFileSystem } from '@robustmq/core/internal/runtime';
 
 /** An in-memory file system whose steps are recorded, and can be failed or blocked. Reads are not recorded. */
 export class MemoryDisk {

@@ -1,5 +1,5 @@
 import type { SegmentWriter, StorageEngine } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, test, vi } from 'vitest';
 import { decodeCheckpoint } from '../src/checkpoint.ts';
 import { batch } from './batches.ts';

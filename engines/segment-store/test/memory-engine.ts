@@ -6,7 +6,8 @@ import {
   silentLogger,
   systemClock,
 } from '@robustmq/core';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { openSegmentStore } from '../src/open.ts';
 import type { SegmentStoreSettings } from '../src/settings.ts';
 import type { SegmentStore } from '../src/store.ts';

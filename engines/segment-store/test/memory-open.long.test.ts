@@ -1,5 +1,5 @@
 import type { StorageEngine } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, test, vi } from 'vitest';
 import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from '../src/checkpoint.ts';
 import { surveyWal } from '../src/wal/survey.ts';

@@ -1,5 +1,5 @@
 import { type FileHandle, type FileSystem, isStorageError } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, test } from 'vitest';
 import { DiskSpace } from '../src/disk-space.ts';
 import { FileCache } from '../src/file-cache.ts';

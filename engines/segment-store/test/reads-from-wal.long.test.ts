@@ -1,6 +1,6 @@
 /** Data found in the log at startup stays there until it is copied into segment files. Readers must not notice. */
 import { type Clock, type FileHandle, type FileSystem, type StorageEngine, systemClock } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { eventually } from '../../../test/support/wait.ts';
 import type { SegmentStoreSettings } from '../src/index.ts';

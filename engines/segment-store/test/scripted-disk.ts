@@ -1,4 +1,4 @@
-import type { SyncFileSystem } from '@robustmq/core';
+import type { SyncFileSystem } from '@robustmq/core/internal/runtime';
 
 /** A worker loads its file system from a module. This one returns the object that the test passes in. */
 export function createSyncFileSystem(disk: SyncFileSystem): SyncFileSystem {

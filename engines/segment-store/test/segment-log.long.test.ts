@@ -1,5 +1,5 @@
 import type { FileHandle } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { describe, expect, test } from 'vitest';
 import type { FileCache } from '../src/file-cache.ts';
 import { SegmentPaths } from '../src/segment/segment-files.ts';

@@ -1,4 +1,4 @@
-import { int64At } from '@robustmq/core/batch';
+import { int64At } from '@robustmq/core/internal/batch';
 import { describe, expect, test } from 'vitest';
 import { FileCache } from '../src/file-cache.ts';
 import { openStored, sealedLog } from '../src/sealed-segments.ts';

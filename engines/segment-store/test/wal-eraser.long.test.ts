@@ -1,4 +1,10 @@
-import { RecordedDisk, RecordedLog, recordedFileSystem, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import {
+  RecordedDisk,
+  RecordedLog,
+  recordedFileSystem,
+  SeededRandom,
+  VirtualClock,
+} from '@robustmq/core/internal/testing';
 import { expect, test, vi } from 'vitest';
 import { batch } from './batches.ts';
 import { create, readAll } from './harness.ts';

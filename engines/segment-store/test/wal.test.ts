@@ -1,5 +1,5 @@
 import { type FileSystem, StorageError } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { isBodyIntact } from '../src/wal/body-check.ts';
 import { CONTROL, type FromWorker, type ToWorker } from '../src/wal/channel.ts';

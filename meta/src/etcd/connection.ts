@@ -1,6 +1,6 @@
 import { type Client, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { type Clock, StorageError, type Timer } from '@robustmq/core';
-import { redactUrl } from '@robustmq/core/internal';
+import { redactUrl } from '@robustmq/core/internal/settings';
 import { cancelSoon } from '../cancel-soon.ts';
 import type { MetaHealth } from '../level-meta.ts';
 import { codecOf } from '../protobuf.ts';

@@ -6,15 +6,15 @@ import {
   type Clock,
   isStorageError,
   type Logger,
-  META_LIMITS,
   type Meta,
   type MetaCommitResult,
   type MetaEntry,
   type MetaEvent,
   type MetaMutation,
   StorageError,
-  sleep,
 } from '@robustmq/core';
+import { META_LIMITS } from '@robustmq/core/internal/meta';
+import { sleep } from '@robustmq/core/internal/runtime';
 import type { MetaHealth } from '../level-meta.ts';
 import { EtcdConnection } from './connection.ts';
 import { GRPC, grpcCode } from './errors.ts';

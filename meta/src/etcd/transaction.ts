@@ -7,8 +7,8 @@
  * changes are nested one level deeper.
  */
 
-import { checkMutation, META_LIMITS, type MetaMutation } from '@robustmq/core';
-import { changesOfMutation } from '@robustmq/core/internal';
+import type { MetaMutation } from '@robustmq/core';
+import { changesOfMutation, checkMutation, META_LIMITS } from '@robustmq/core/internal/meta';
 import type { RequestOp, TxnRequest, TxnResponse } from './schema.ts';
 
 const APPLIED = Buffer.from('applied');

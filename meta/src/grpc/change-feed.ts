@@ -1,5 +1,5 @@
 import { type Clock, isStorageError, type MetaEvent } from '@robustmq/core';
-import { WatchHub } from '@robustmq/core/internal';
+import { WatchHub } from '@robustmq/core/internal/meta';
 import type { PublishedCommit } from '../raft/entries.ts';
 import type { Change, Response } from './schema.ts';
 

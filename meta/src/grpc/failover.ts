@@ -1,5 +1,6 @@
 import type { SecureContextOptions } from 'node:tls';
-import { isStorageError, RobustError, StorageError, sleep } from '@robustmq/core';
+import { isStorageError, RobustError, StorageError } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { Channel, type ChannelOptions } from './channel.ts';
 import type { CallName, Request, Response } from './schema.ts';
 

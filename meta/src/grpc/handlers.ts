@@ -1,5 +1,6 @@
-import { type Clock, checkMutation, RobustError, StorageError, sleep } from '@robustmq/core';
-import type { SentMutation } from '@robustmq/core/internal';
+import { type Clock, RobustError, StorageError } from '@robustmq/core';
+import { checkMutation, type SentMutation } from '@robustmq/core/internal/meta';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { encodeMutations } from '../raft/entries.ts';
 import { admitted, type JoinAnswer, type JoinRequest, refusal, removed } from '../raft/join.ts';
 import type { Member } from '../raft/member.ts';

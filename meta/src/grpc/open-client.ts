@@ -1,5 +1,7 @@
-import { NODE_ROLES, RobustError, sleep, systemClock, systemRandom } from '@robustmq/core';
-import { ANNOUNCEMENT, isSendingHeartbeats } from '@robustmq/core/internal';
+import { RobustError, systemClock, systemRandom } from '@robustmq/core';
+import { NODE_ROLES } from '@robustmq/core/internal/broker';
+import { ANNOUNCEMENT, isSendingHeartbeats } from '@robustmq/core/internal/cluster';
+import { sleep } from '@robustmq/core/internal/runtime';
 import type { LevelMeta } from '../level-meta.ts';
 import type { MetaMember } from '../meta-member.ts';
 import { joinWith, parseAddress, refuseOtherId, retryUntilReady, seedsOf, usesAddrs } from '../raft/begin.ts';

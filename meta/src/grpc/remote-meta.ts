@@ -1,17 +1,15 @@
 import {
   type Clock,
   type Logger,
-  META_LIMITS,
   type Meta,
   type MetaCommitResult,
   type MetaEntry,
   type MetaMutation,
-  messageWithHint,
   type RobustError,
   StorageError,
-  sleep,
 } from '@robustmq/core';
-import { errorToJson, type SentMutation, WatchHub } from '@robustmq/core/internal';
+import { META_LIMITS, type SentMutation, WatchHub } from '@robustmq/core/internal/meta';
+import { errorToJson, messageWithHint, sleep } from '@robustmq/core/internal/runtime';
 import type { MetaHealth } from '../level-meta.ts';
 import type { MemberStatus } from '../raft/member-status.ts';
 import { NumberedCommits } from '../raft/numbered-commits.ts';

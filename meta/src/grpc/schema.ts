@@ -2,15 +2,9 @@
 
 import { readFileSync } from 'node:fs';
 import { Metadata, type MethodDefinition, type ServiceError, type StatusObject, status } from '@grpc/grpc-js';
-import {
-  type Meta,
-  type MetaCommitResult,
-  type MetaEntry,
-  type NodeRole,
-  type RobustError,
-  unpackError,
-} from '@robustmq/core';
-import type { SentMutation } from '@robustmq/core/internal';
+import type { Meta, MetaCommitResult, MetaEntry, NodeRole, RobustError } from '@robustmq/core';
+import type { SentMutation } from '@robustmq/core/internal/meta';
+import { unpackError } from '@robustmq/core/internal/runtime';
 import { META_PROTO } from '@robustmq/proto';
 import protobuf from 'protobufjs';
 import { codecOf } from '../protobuf.ts';

@@ -1,5 +1,6 @@
 /** Startup steps shared by nodes with and without the role meta. */
-import { RobustError, StorageError, sleep, systemClock, systemRandom } from '@robustmq/core';
+import { RobustError, StorageError, systemClock, systemRandom } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import type { Address } from '@robustmq/proto';
 import type { JoinRequest } from './join.ts';
 import { type Identity, type MemberDirectory, readToken } from './member-directory.ts';

@@ -1,16 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
-import {
-  type Logger,
-  type Meta,
-  type MetaCommitResult,
-  type MetaEntry,
-  type MetaEvent,
-  type MetaMutation,
-  type RobustError,
-  type SerializedError,
-  unpackError,
-} from '@robustmq/core';
-import { type SentMutation, WatchHub } from '@robustmq/core/internal';
+import type { Logger, Meta, MetaCommitResult, MetaEntry, MetaEvent, MetaMutation, RobustError } from '@robustmq/core';
+import { type SentMutation, WatchHub } from '@robustmq/core/internal/meta';
+import { type SerializedError, unpackError } from '@robustmq/core/internal/runtime';
 import type { MetaHealth } from '../level-meta.ts';
 import type { RefusedPeer } from '../refused-peers.ts';
 import { decodeCommits, encodeMutations } from './entries.ts';

@@ -1,7 +1,8 @@
 /** Runs the rounds of {@link Founding} over the network, for a node that is not a member of a cluster yet. */
 import { dirname } from 'node:path';
 import { MessageChannel } from 'node:worker_threads';
-import { isStorageError, RobustError, silentLogger, sleep, systemClock, systemRandom } from '@robustmq/core';
+import { isStorageError, RobustError, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { NodeLinks } from '@robustmq/proto';
 import { joinRequestOf } from './begin.ts';
 import { type Candidate, type Decision, Founding } from './founding.ts';

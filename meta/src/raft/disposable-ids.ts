@@ -1,12 +1,14 @@
 /** Assigns ids to disposable brokers from a counter, since their rows are deleted when they are removed. */
-import type { ErrorJson, MetaGuard, MetaMutation } from '@robustmq/core';
+
+import type { MetaGuard, MetaMutation } from '@robustmq/core';
 import {
   admittedNodeRow,
   DISPOSABLE_IDS_KEY,
   type DisposableIds,
   disposableIdsCodec,
   LAST_DISPOSABLE_ID,
-} from '@robustmq/core/internal';
+} from '@robustmq/core/internal/cluster';
+import type { ErrorJson } from '@robustmq/core/internal/runtime';
 import { isPlaceholder } from '../stored/placeholder.ts';
 import { MEMBER_PREFIX, type MemberRow, memberCodec } from './member-rows.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import { type MetaEvent, StorageError } from '@robustmq/core';
-import type { MetaCommit, MetaLogEntry, SentMutation } from '@robustmq/core/internal';
+import type { MetaCommit, MetaLogEntry, SentMutation } from '@robustmq/core/internal/meta';
 import { ByteReader, ByteWriter } from './bytes.ts';
 
 const KINDS = { mutations: 1, 'session-begun': 2, 'session-ended': 3, 'feature-level': 4 } as const;

@@ -1,5 +1,6 @@
 /** Prevents a node that has lost its disk from founding a second cluster next to the one it belonged to. */
-import { type Clock, type Random, RobustError, silentLogger, sleep } from '@robustmq/core';
+import { type Clock, type Random, RobustError, silentLogger } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { NodeLinks } from '@robustmq/proto';
 import type { Greeting } from './address-book.ts';
 import { LISTEN_MS } from './founding.ts';

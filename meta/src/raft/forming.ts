@@ -1,4 +1,5 @@
-import { sleep, systemClock } from '@robustmq/core';
+import { systemClock } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import type { MetaMember } from '../meta-member.ts';
 import { usesAddrs } from './begin.ts';
 import type { MemberDirectory } from './member-directory.ts';

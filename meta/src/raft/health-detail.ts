@@ -1,4 +1,5 @@
-import { describeError, isDiskFull, messageWithHint } from '@robustmq/core';
+import { describeError, isDiskFull } from '@robustmq/core';
+import { messageWithHint } from '@robustmq/core/internal/runtime';
 import type { NodeLinks } from '@robustmq/proto';
 import type { AddressBook } from './address-book.ts';
 import { removed } from './join.ts';

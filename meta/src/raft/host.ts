@@ -11,12 +11,11 @@ import {
   isStorageError,
   type Logger,
   type Random,
-  type RestoreCheck,
   RobustError,
   StorageError,
   type Timer,
 } from '@robustmq/core';
-import type { DatedMarker } from '@robustmq/core/internal';
+import type { DatedMarker, RestoreCheck } from '@robustmq/core/internal/runtime';
 import { type Address, NodeLinks } from '@robustmq/proto';
 import { ChangeFeed } from '../grpc/change-feed.ts';
 import { duplicateNodeError, metaHandlers } from '../grpc/handlers.ts';

@@ -1,6 +1,6 @@
 /** The call with which a node asks an address of `meta.addrs` whether the node there belongs to a cluster. */
 import { isStorageError } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import type { NodeLinks } from '@robustmq/proto';
 import { parseAddress } from './begin.ts';
 import { type Answer, isEstablished, type MemberAnswer, OTHER_TOKEN } from './founding.ts';

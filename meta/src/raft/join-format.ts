@@ -1,5 +1,5 @@
 import type { Meta } from '@robustmq/core';
-import { announcedFormat, FIRST_FORMAT, readFormat } from '@robustmq/core/internal';
+import { announcedFormat, FIRST_FORMAT, readFormat } from '@robustmq/core/internal/cluster';
 import type { JoinAnswer, JoinRequest } from './join.ts';
 import { readMembers } from './member-rows.ts';
 

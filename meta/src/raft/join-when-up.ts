@@ -1,6 +1,7 @@
 import { MessageChannel } from 'node:worker_threads';
-import { hasRole, isStorageError, messageWithHint, sleep, systemClock, systemRandom } from '@robustmq/core';
-import { errorToJson } from '@robustmq/core/internal';
+import { isStorageError, systemClock, systemRandom } from '@robustmq/core';
+import { hasRole } from '@robustmq/core/internal/broker';
+import { errorToJson, messageWithHint, sleep } from '@robustmq/core/internal/runtime';
 import type { Admission, JoinRequest } from './join.ts';
 import type { MemberDirectory } from './member-directory.ts';
 import type { RaftMetaOptions } from './options.ts';

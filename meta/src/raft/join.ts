@@ -1,22 +1,13 @@
 /** Adds nodes to the cluster and removes them. */
-import {
-  type Clock,
-  type ErrorJson,
-  type Meta,
-  type NodeRole,
-  type Random,
-  RobustError,
-  StorageError,
-  sleep,
-  unpackError,
-} from '@robustmq/core';
+import { type Clock, type Meta, type NodeRole, type Random, RobustError, StorageError } from '@robustmq/core';
 import {
   endedDisposables,
   FIRST_DISPOSABLE_ID,
   isSpentId,
   readDisposableIds,
   wasDisposed,
-} from '@robustmq/core/internal';
+} from '@robustmq/core/internal/cluster';
+import { type ErrorJson, sleep, unpackError } from '@robustmq/core/internal/runtime';
 import { IDS_USED_UP, nextDisposable } from './disposable-ids.ts';
 import { describeFormer } from './founding.ts';
 import { isInRaft, MEMBER_PREFIX, type MemberRow, memberCodec, readMembers } from './member-rows.ts';

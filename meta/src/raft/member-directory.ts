@@ -19,8 +19,9 @@
 import { createHash } from 'node:crypto';
 import { readdir, readFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { type Clock, nodeFileSystem, type Random, type RestoreCheck, RobustError } from '@robustmq/core';
-import { type DatedMarker, hasReference, openDirectoryMarker, openFile } from '@robustmq/core/internal';
+import { type Clock, nodeFileSystem, type Random, RobustError } from '@robustmq/core';
+import { type DatedMarker, openDirectoryMarker, openFile, type RestoreCheck } from '@robustmq/core/internal/runtime';
+import { hasReference } from '@robustmq/core/internal/settings';
 import { corrupt } from '../level-errors.ts';
 import { RowsDirectory } from './copy.ts';
 import { RaftLog } from './log/raft-log.ts';

@@ -1,5 +1,5 @@
 import type { Clock, Logger, Random } from '@robustmq/core';
-import type { DatedMarker } from '@robustmq/core/internal';
+import type { DatedMarker } from '@robustmq/core/internal/runtime';
 import type { RowsDirectory } from './copy.ts';
 import type { PublishedCommit } from './entries.ts';
 import type { MemberLog } from './member-log.ts';

@@ -2,7 +2,7 @@
  * Cluster membership, stored as the Meta rows `member/<id>`. The leader reconciles Raft's configuration with them, so
  * an operator requests a change with one commit at any member, and it survives leader changes.
  */
-import { type Meta, type RowCodec, rowCodec } from '@robustmq/core';
+import type { Meta } from '@robustmq/core';
 import {
   DISPOSABLE_IDS_KEY,
   disposableIdsCodec,
@@ -13,8 +13,8 @@ import {
   marksIn,
   NODES,
   nodeCodec,
-  rowsOf,
-} from '@robustmq/core/internal';
+} from '@robustmq/core/internal/cluster';
+import { type RowCodec, rowCodec, rowsOf } from '@robustmq/core/internal/meta';
 import type { Address } from '@robustmq/proto';
 import { isPlaceholder } from '../stored/placeholder.ts';
 import type { PublishedCommit } from './entries.ts';

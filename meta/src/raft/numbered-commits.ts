@@ -1,5 +1,11 @@
-import { checkMutation, META_LIMITS, type MetaCommitResult, type MetaMutation } from '@robustmq/core';
-import { META_OPEN_MUTATIONS, MetaClientSession, type SentMutation } from '@robustmq/core/internal';
+import type { MetaCommitResult, MetaMutation } from '@robustmq/core';
+import {
+  checkMutation,
+  META_LIMITS,
+  META_OPEN_MUTATIONS,
+  MetaClientSession,
+  type SentMutation,
+} from '@robustmq/core/internal/meta';
 
 /** Maximum number of mutations in one log entry. */
 export const MAX_GROUP = 1000;

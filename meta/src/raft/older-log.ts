@@ -1,5 +1,5 @@
-import { type ErrorJson, isStorageError, RobustError, StorageError } from '@robustmq/core';
-import { errorToJson } from '@robustmq/core/internal';
+import { isStorageError, RobustError, StorageError } from '@robustmq/core';
+import { type ErrorJson, errorToJson } from '@robustmq/core/internal/runtime';
 import type { CoreFailed } from '@robustmq/raft-core';
 import { isForkedLog } from './forked-log.ts';
 import { REPLACE_MEMBER_HINT } from './log/raft-log.ts';

@@ -1,6 +1,7 @@
 import type { SecureContextOptions } from 'node:tls';
 import { MessageChannel, Worker } from 'node:worker_threads';
-import { type Clock, RobustError, StorageError, systemClock, systemRandom, unpackError } from '@robustmq/core';
+import { type Clock, RobustError, StorageError, systemClock, systemRandom } from '@robustmq/core';
+import { unpackError } from '@robustmq/core/internal/runtime';
 import type { LevelMeta } from '../level-meta.ts';
 import type { MetaMember } from '../meta-member.ts';
 import { advertisedAddress, joinWith, refuseOtherId, retryUntilReady, seedsOf, usesAddrs } from './begin.ts';

@@ -1,5 +1,6 @@
 import type { SecureContextOptions } from 'node:tls';
-import type { Clock, Logger, NodeRole, Random, RestoreCheck } from '@robustmq/core';
+import type { Clock, Logger, NodeRole, Random } from '@robustmq/core';
+import type { RestoreCheck } from '@robustmq/core/internal/runtime';
 import type { LevelMeta } from '../level-meta.ts';
 import type { MetaMember } from '../meta-member.ts';
 

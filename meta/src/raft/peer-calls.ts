@@ -1,6 +1,6 @@
 /** Calls between members. */
 import { StorageError } from '@robustmq/core';
-import { MTU_PROBE } from '@robustmq/core/internal';
+import { MTU_PROBE } from '@robustmq/core/internal/cluster';
 import type { NodeLinks } from '@robustmq/proto';
 import type { Greeting } from './address-book.ts';
 import { addressOf } from './member-rows.ts';

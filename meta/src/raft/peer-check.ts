@@ -3,7 +3,7 @@
  * have it too. docs/decisions/098-node-identity.md has the reasons.
  */
 import { RobustError } from '@robustmq/core';
-import { haveForked } from '@robustmq/core/internal';
+import { haveForked } from '@robustmq/core/internal/cluster';
 import type { NodeLinksOptions } from '@robustmq/proto';
 import type { Member } from './member.ts';
 import type { PeerProgress } from './peer-progress.ts';

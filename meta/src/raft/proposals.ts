@@ -1,5 +1,6 @@
-import { type Clock, META_LIMITS, type MetaCommitResult, StorageError } from '@robustmq/core';
-import { splitBySize } from '@robustmq/core/internal';
+import { type Clock, type MetaCommitResult, StorageError } from '@robustmq/core';
+import { META_LIMITS } from '@robustmq/core/internal/meta';
+import { splitBySize } from '@robustmq/core/internal/runtime';
 import { encodeEntry, entryOfMutations } from './entries.ts';
 import type { Applied } from './replica.ts';
 

@@ -16,10 +16,10 @@ import {
   systemClock,
   type Timer,
 } from '@robustmq/core';
+import { HEARTBEATS } from '@robustmq/core/internal/cluster';
 import {
   applyMeta,
   emptyMetaState,
-  HEARTBEATS,
   keysOfMutation,
   META_OPEN_MUTATIONS,
   type MetaCommit,
@@ -27,7 +27,7 @@ import {
   type MetaOutcome,
   type MetaState,
   settleMeta,
-} from '@robustmq/core/internal';
+} from '@robustmq/core/internal/meta';
 import { Level } from 'level';
 import { corrupt, openError } from '../level-errors.ts';
 import { type Database, LevelRows, type RowsCopy } from '../level-rows.ts';

@@ -1,5 +1,6 @@
-import { NODE_ROLES, RobustError, StorageError, silentLogger } from '@robustmq/core';
-import { ANNOUNCEMENT } from '@robustmq/core/internal';
+import { RobustError, StorageError, silentLogger } from '@robustmq/core';
+import { NODE_ROLES } from '@robustmq/core/internal/broker';
+import { ANNOUNCEMENT } from '@robustmq/core/internal/cluster';
 import { type Address, NodeLinks, type NodeLinksOptions } from '@robustmq/proto';
 import { Channel } from '../grpc/channel.ts';
 import { type Admission, type JoinRequest, otherToken } from './join.ts';

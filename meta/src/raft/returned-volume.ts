@@ -1,6 +1,7 @@
 /** Lets a member rejoin whose volume is back after an empty directory has replaced it. See decision 099. */
 import { MessageChannel } from 'node:worker_threads';
-import { RobustError, silentLogger, sleep, systemClock, systemRandom } from '@robustmq/core';
+import { RobustError, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { NodeLinks } from '@robustmq/proto';
 import { advertisedAddress, seedsOf, usesAddrs } from './begin.ts';
 import { decideReturn } from './founding.ts';

@@ -2,16 +2,8 @@
  * The protocol between the main thread and a member: numbered calls, their responses, and unsolicited notifications.
  */
 import type { MessagePort } from 'node:worker_threads';
-import {
-  type ErrorJson,
-  type Logger,
-  type MetaCommitResult,
-  type MetaEntry,
-  packError,
-  RobustError,
-  type SerializedError,
-  StorageError,
-} from '@robustmq/core';
+import { type Logger, type MetaCommitResult, type MetaEntry, RobustError, StorageError } from '@robustmq/core';
+import { type ErrorJson, packError, type SerializedError } from '@robustmq/core/internal/runtime';
 import type { RefusedPeer } from '../refused-peers.ts';
 import { encodeCommits, type PublishedCommit } from './entries.ts';
 import type { JoinAnswer, JoinRequest } from './join.ts';

@@ -1,4 +1,4 @@
-import type { NodeRow } from '@robustmq/core/internal';
+import type { NodeRow } from '@robustmq/core/internal/cluster';
 
 export type Location = Pick<NodeRow, 'zone' | 'machine'>;
 

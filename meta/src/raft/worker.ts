@@ -1,7 +1,8 @@
 /** Entry point of a member's thread. It has its own thread so that a busy main event loop does not delay heartbeats. */
 import type { SecureContextOptions } from 'node:tls';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { type Logger, type SerializedError, systemClock, systemRandom } from '@robustmq/core';
+import { type Logger, systemClock, systemRandom } from '@robustmq/core';
+import type { SerializedError } from '@robustmq/core/internal/runtime';
 import { type HostOptions, MemberHost } from './host.ts';
 import { MemberDirectory } from './member-directory.ts';
 import { type FromMember, packFailure } from './service.ts';

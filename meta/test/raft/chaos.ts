@@ -3,7 +3,7 @@
  * meta/test/raft/chaos.ts SECONDS SEED`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { put } from '../port-suite.ts';
 import { LocalMembers } from './local-members.ts';
 

@@ -1,5 +1,5 @@
-import { NODES, nodeCodec } from '@robustmq/core/internal';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { NODES, nodeCodec } from '@robustmq/core/internal/cluster';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { LevelRows } from '../../src/level-rows.ts';
 import { LocalMembers } from './local-members.ts';

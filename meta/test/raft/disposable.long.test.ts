@@ -1,5 +1,6 @@
-import { registeredNodes } from '@robustmq/core';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { registeredNodes } from '@robustmq/core/internal/cluster';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, it } from 'vitest';
 import { isRemoved } from '../../../core/src/membership/cluster.ts';
 import {

@@ -1,5 +1,5 @@
 // Counts what three members do on a virtual clock: on an idle node, each timer, message and sync is a wake-up.
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { LevelRows } from '../../src/level-rows.ts';
 import { put } from '../port-suite.ts';

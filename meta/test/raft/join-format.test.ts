@@ -1,5 +1,6 @@
-import { ANNOUNCEMENT, raiseFormat } from '@robustmq/core/internal';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { ANNOUNCEMENT, raiseFormat } from '@robustmq/core/internal/cluster';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { admit } from '../../src/raft/join.ts';
 import { formatRefusal } from '../../src/raft/join-format.ts';

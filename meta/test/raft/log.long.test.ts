@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { nodeFileSystem } from '@robustmq/core';
-import { SparseBytes } from '@robustmq/core/testing';
+import { SparseBytes } from '@robustmq/core/internal/testing';
 import { frameOf, readFrame } from '@robustmq/raft-core';
 import { expect, it } from 'vitest';
 import { bytePositions } from '../../../test/support/seeds.ts';

@@ -1,5 +1,5 @@
 import { dirname } from 'node:path';
-import { RecordedDisk, SparseBytes } from '@robustmq/core/testing';
+import { RecordedDisk, SparseBytes } from '@robustmq/core/internal/testing';
 
 const ZEROS = Buffer.alloc(1024 * 1024);
 const isZero = (bytes) => bytes[0] === 0 && ZEROS.compare(bytes, 0, bytes.length, 0, bytes.length) === 0;

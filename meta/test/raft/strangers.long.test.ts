@@ -1,6 +1,6 @@
 import { cp, readFile, rm } from 'node:fs/promises';
 import { silentLogger, systemRandom } from '@robustmq/core';
-import { markHistory } from '@robustmq/core/internal';
+import { markHistory } from '@robustmq/core/internal/cluster';
 import { expect, it, onTestFinished } from 'vitest';
 import { put } from '../port-suite.ts';
 import { realNodes } from './real-nodes.ts';

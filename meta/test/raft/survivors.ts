@@ -1,4 +1,4 @@
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 
 /**
  * Selects what survives a power cut: each write survives fully, not at all, or in some of its sectors. Deterministic

@@ -1,4 +1,4 @@
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, it } from 'vitest';
 import { ThreadWatch } from '../../src/raft/thread-watch.ts';
 

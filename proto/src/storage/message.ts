@@ -1,5 +1,7 @@
 /** Validates the fields of shard requests and responses. */
-import { decodeNodeMessage, type NodeMessage, StorageError } from '@robustmq/core';
+
+import { StorageError } from '@robustmq/core';
+import { decodeNodeMessage, type NodeMessage } from '@robustmq/core/internal/runtime';
 
 export type Json = Readonly<Record<string, unknown>>;
 

@@ -1,12 +1,6 @@
-import {
-  encodeNodeMessage,
-  type OwnerRoute,
-  type Peer,
-  type SegmentReader,
-  type Shard,
-  type StorageAdapter,
-  type Topic,
-} from '@robustmq/core';
+import type { SegmentReader, Shard, StorageAdapter, Topic } from '@robustmq/core';
+import type { OwnerRoute, Peer } from '@robustmq/core/internal/cluster';
+import { encodeNodeMessage } from '@robustmq/core/internal/runtime';
 import type { NodeLinks } from '../node-links.ts';
 import { openRemoteSegment } from './remote-segment.ts';
 import { RemoteShard } from './remote-shard.ts';

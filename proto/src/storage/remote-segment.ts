@@ -1,10 +1,5 @@
-import {
-  encodeNodeMessage,
-  type SegmentOffsets,
-  type SegmentRead,
-  type SegmentReader,
-  type SegmentState,
-} from '@robustmq/core';
+import type { SegmentOffsets, SegmentRead, SegmentReader, SegmentState } from '@robustmq/core';
+import { encodeNodeMessage } from '@robustmq/core/internal/runtime';
 import type { NodeLinks } from '../node-links.ts';
 import { decodeMessage, type Json, numberIn } from './message.ts';
 import { SEGMENT_QUERY, SEGMENT_READ } from './services.ts';

@@ -1,7 +1,5 @@
 import {
   type AppendResult,
-  encodeNodeMessage,
-  type OwnerRoute,
   type ReadOptions,
   type SegmentInfo,
   type Shard,
@@ -11,7 +9,8 @@ import {
   type Topic,
   type TransactionEnd,
 } from '@robustmq/core';
-import type { OwnerPeek } from '@robustmq/core/internal';
+import type { OwnerPeek, OwnerRoute } from '@robustmq/core/internal/cluster';
+import { encodeNodeMessage } from '@robustmq/core/internal/runtime';
 import type { Body } from '../frame.ts';
 import type { LinkCallOptions, NodeLinks } from '../node-links.ts';
 import { decodeMessage, type Json } from './message.ts';

@@ -1,5 +1,4 @@
 import {
-  encodeNodeMessage,
   type Isolation,
   type SegmentReader,
   type Shard,
@@ -7,7 +6,9 @@ import {
   StorageError,
   type TransactionEnd,
 } from '@robustmq/core';
-import { instanceAt, peekAtOwner } from '@robustmq/core/internal';
+import { peekAtOwner } from '@robustmq/core/internal/cluster';
+import { encodeNodeMessage } from '@robustmq/core/internal/runtime';
+import { instanceAt } from '@robustmq/core/internal/shard';
 import type { Body } from '../frame.ts';
 import type { NodeLinks } from '../node-links.ts';
 import type { Call } from '../services.ts';

@@ -1,4 +1,4 @@
-import { CHANGE_OPERATIONS } from '@robustmq/core/internal';
+import { CHANGE_OPERATIONS } from '@robustmq/core/internal/broker';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { isChanging } from './check-requests.ts';
 

@@ -1,11 +1,12 @@
-import { type Access, certifiedName } from '@robustmq/broker-common';
 import {
+  type Access,
   AccessStore,
   isUnexpandedPassword,
   rulesOutdated,
   UNEXPANDED_PASSWORD,
   usersNotLoaded,
-} from '@robustmq/broker-common/internal';
+} from '@robustmq/broker-common/internal/access';
+import { certifiedName } from '@robustmq/broker-common/internal/net';
 import { type Principal, RobustError } from '@robustmq/core';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { ICEBERG } from '../features/tables/paths.ts';

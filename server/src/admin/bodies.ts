@@ -1,7 +1,8 @@
 /** Limits on request bodies. No body is read before its sender has been authenticated. */
-import { PacketReservation } from '@robustmq/broker-common/internal';
-import type { Clock, JsonSchema, MemoryShare } from '@robustmq/core';
-import { type JsonObject, validateData } from '@robustmq/core/config';
+import { PacketReservation } from '@robustmq/broker-common/internal/net';
+import type { Clock, JsonSchema } from '@robustmq/core';
+import { type JsonObject, validateData } from '@robustmq/core/internal/config';
+import type { MemoryShare } from '@robustmq/core/internal/runtime';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { invalidRequest } from './errors.ts';
 

@@ -5,8 +5,9 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 import { hostname } from 'node:os';
 import { RobustError } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
-import { clientPorts, isLoopback } from '@robustmq/core/internal';
+import type { Config } from '@robustmq/core/internal/config';
+import { isLoopback } from '@robustmq/core/internal/runtime';
+import { clientPorts } from '@robustmq/core/internal/settings';
 import type { FastifyRequest } from 'fastify';
 
 type Request = Pick<FastifyRequest, 'method' | 'hostname' | 'headers'>;

@@ -1,7 +1,7 @@
 import { promises as dns } from 'node:dns';
 import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
-import { processDescriptors } from '@robustmq/core/internal';
+import { processDescriptors } from '@robustmq/core/internal/runtime';
 import type { FastifyInstance } from 'fastify';
 
 /** Each connection may hold a request body, so their number is limited. */

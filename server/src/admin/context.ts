@@ -1,7 +1,8 @@
-import type { Access } from '@robustmq/broker-common';
-import type { Broker, Clock, Logger, MemoryShare } from '@robustmq/core';
-import type { TlsValues } from '@robustmq/core/config';
-import type { InternalStorage } from '@robustmq/core/internal';
+import type { Access } from '@robustmq/broker-common/internal/access';
+import type { Broker, Clock, Logger } from '@robustmq/core';
+import type { MemoryShare } from '@robustmq/core/internal/runtime';
+import type { TlsValues } from '@robustmq/core/internal/settings';
+import type { InternalStorage } from '@robustmq/core/internal/storage';
 import type { MetaMember } from '@robustmq/meta';
 import type { TopicExtension } from '../features/topics/topic-extension.ts';
 import type { PrometheusMetrics } from '../metrics/prometheus.ts';

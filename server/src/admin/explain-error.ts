@@ -1,5 +1,7 @@
 /** Rewords errors whose real cause is the state of the node or the cluster, which the code that threw cannot see. */
-import { hasRole, RobustError, type Storage } from '@robustmq/core';
+
+import { RobustError, type Storage } from '@robustmq/core';
+import { hasRole } from '@robustmq/core/internal/broker';
 import type { FastifyRequest } from 'fastify';
 import type { Readiness } from '../node/readiness.ts';
 import { mayDo } from './allow.ts';

@@ -1,5 +1,5 @@
 import type { InternalTopic, Nodes, Storage, Topic } from '@robustmq/core';
-import { JSON_CODEC, Service } from '@robustmq/core/internal';
+import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
 import { lacksBrokers, noBrokerError } from './explain-error.ts';
 
 const SERVICE = 'admin.reports';

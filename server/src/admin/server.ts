@@ -1,9 +1,8 @@
 import type { SecureContextOptions, Server as TlsServer } from 'node:tls';
-import { needsCertificate } from '@robustmq/broker-common';
-import { loadTlsFiles, type TlsWatch } from '@robustmq/broker-common/internal';
+import { loadTlsFiles, needsCertificate, type TlsWatch } from '@robustmq/broker-common/internal/net';
 import type { Listener } from '@robustmq/core';
-import type { TlsValues } from '@robustmq/core/config';
-import type { InternalStorage } from '@robustmq/core/internal';
+import type { TlsValues } from '@robustmq/core/internal/settings';
+import type { InternalStorage } from '@robustmq/core/internal/storage';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { auditChanges } from './audit-changes.ts';
 import { authenticateClients } from './authenticate.ts';

@@ -1,4 +1,5 @@
-import { type Clock, sleep } from '@robustmq/core';
+import type { Clock } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 
 /** A result is reused for this multiple of the time that it took, so that a small node always gives fresh figures. */
 const REUSE_FACTOR = 10;

@@ -1,5 +1,6 @@
 /** Pages of long lists that are kept in memory in no useful order. */
-import { type Clock, countWhile, Pace } from '@robustmq/core';
+import { type Clock, countWhile } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { invalidRequest } from './errors.ts';
 import { parseCount, parseLimit } from './query.ts';
 

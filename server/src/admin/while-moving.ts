@@ -1,4 +1,4 @@
-import { retryUntil } from '@robustmq/broker-common/internal';
+import { retryUntil } from '@robustmq/broker-common/internal/runtime';
 import { type Clock, RobustError } from '@robustmq/core';
 
 const MOVE_WAIT_MS = 5000;

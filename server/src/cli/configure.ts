@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Config, LoadConfigOptions } from '@robustmq/core/config';
+import type { Config, LoadConfigOptions } from '@robustmq/core/internal/config';
 import type { Call } from './command.ts';
 
 /** Loads the configuration from a command's flags and environment. */

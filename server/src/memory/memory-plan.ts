@@ -1,6 +1,6 @@
 import { totalmem } from 'node:os';
-import { hasRole } from '@robustmq/core';
-import type { Config, ConfiguredBroker, ConfiguredEngine, Path } from '@robustmq/core/config';
+import { hasRole } from '@robustmq/core/internal/broker';
+import type { Config, ConfiguredBroker, ConfiguredEngine, Path } from '@robustmq/core/internal/config';
 import { cgroupLimitBytes } from './cgroup-limit.ts';
 import {
   MIRROR,

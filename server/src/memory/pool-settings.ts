@@ -1,6 +1,6 @@
 /** The settings that `memory.totalBytes` lowers. */
 import type { TopicOverrides, TopicSettings } from '@robustmq/core';
-import type { ConfiguredBroker, ConfiguredEngine } from '@robustmq/core/config';
+import type { ConfiguredBroker, ConfiguredEngine } from '@robustmq/core/internal/config';
 
 const MiB = 1024 * 1024;
 

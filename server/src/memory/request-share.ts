@@ -1,4 +1,4 @@
-import { MemoryShare } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
 
 /**
  * The memory for requests. If a total has lowered its limit, one large request at a time is admitted up to the former

@@ -1,7 +1,7 @@
 import { getHeapStatistics, type HeapInfo } from 'node:v8';
 import type { Worker } from 'node:worker_threads';
 import { systemClock } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 
 /** A thread that is blocked on its disk cannot answer, and is shown with its previous figures. */
 const ANSWER_TIMEOUT_MS = 100;

@@ -1,5 +1,4 @@
-import type { MemoryShare } from '@robustmq/core';
-import { registerPools } from '@robustmq/core/internal';
+import { type MemoryShare, registerPools } from '@robustmq/core/internal/runtime';
 import { COMMIT } from '../commit.ts';
 import type { Readiness } from '../node/readiness.ts';
 import { VERSION } from '../version.ts';

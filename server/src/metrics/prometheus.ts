@@ -5,12 +5,12 @@ import {
   type Histogram,
   type Logger,
   type Metrics,
-  Pace,
   type Resource,
   RobustError,
   silentLogger,
   systemClock,
 } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 
 type Labels = Readonly<Record<string, string>>;
 

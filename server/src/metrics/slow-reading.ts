@@ -1,5 +1,5 @@
 import type { Clock } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 
 /** Once a read has taken this long, the previous value is too old to report. */
 const MAX_STALE_MS = 60_000;

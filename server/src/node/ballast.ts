@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import type { Clock, FileSystem, Logger } from '@robustmq/core';
-import { Loop } from '@robustmq/core/internal';
+import { Loop } from '@robustmq/core/internal/runtime';
 
 const MiB = 1024 * 1024;
 const FILE = 'BALLAST';

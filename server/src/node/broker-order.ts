@@ -1,4 +1,4 @@
-import type { Config } from '@robustmq/core/config';
+import type { Config } from '@robustmq/core/internal/config';
 
 type Broker = Config['brokers'][number];
 

@@ -1,10 +1,18 @@
 /** Settings that match their schema but cannot work, or are probably mistakes. */
 
-import { filterCovers, type MappingRule, readTlsFiles, rulesOf } from '@robustmq/broker-common';
+import { rulesOf } from '@robustmq/broker-common/internal/access';
+import type { MappingRule } from '@robustmq/broker-common/internal/mqtt';
+import { readTlsFiles } from '@robustmq/broker-common/internal/net';
+import { filterCovers } from '@robustmq/broker-common/internal/topics';
 import { RobustError, silentLogger } from '@robustmq/core';
-import { type Config, type ConfigIssue, describeIssue } from '@robustmq/core/config';
-import { findUnusableSettings, resolveSettings, unreachedTierWarnings } from '@robustmq/core/internal';
-import { failOn, findUnexpandedSecrets } from '@robustmq/core/internal/config';
+import {
+  type Config,
+  type ConfigIssue,
+  describeIssue,
+  failOn,
+  findUnexpandedSecrets,
+} from '@robustmq/core/internal/config';
+import { findUnusableSettings, resolveSettings, unreachedTierWarnings } from '@robustmq/core/internal/settings';
 import type { Bootstrap } from '@robustmq/meta';
 import { ruleProblem } from '../features/access/rule-problem.ts';
 import { createsBridge, isAmqp } from './broker-order.ts';

@@ -1,7 +1,8 @@
 import { access, constants, lstat, readdir, readFile, rename, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { isDiskFull, lockDirectory, nodeFileSystem, RobustError, StorageError } from '@robustmq/core';
-import { errorMessage, FIRST_FORMAT, KeyedLock, openFile, refuseHigherFormat } from '@robustmq/core/internal';
+import { isDiskFull, nodeFileSystem, RobustError, StorageError } from '@robustmq/core';
+import { FIRST_FORMAT, refuseHigherFormat } from '@robustmq/core/internal/cluster';
+import { errorMessage, KeyedLock, lockDirectory, openFile } from '@robustmq/core/internal/runtime';
 import { releaseBallast } from './ballast.ts';
 import { makePrivate } from './private-files.ts';
 

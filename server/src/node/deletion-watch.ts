@@ -1,4 +1,5 @@
-import { type Clock, DeletionClock, type Logger, type Timer, trustedTime } from '@robustmq/core';
+import type { Clock, Logger, Timer } from '@robustmq/core';
+import { DeletionClock, trustedTime } from '@robustmq/core/internal/runtime';
 import { readClockMark, writeClockMark } from './clock-mark.ts';
 import type { Problem } from './readiness.ts';
 

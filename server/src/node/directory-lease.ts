@@ -1,5 +1,5 @@
 import type { BlobStore } from '@robustmq/core';
-import type { LeasedStore } from '@robustmq/core/internal';
+import type { LeasedStore } from '@robustmq/core/internal/engine';
 
 const MAX_LEASE_BYTES = 4096;
 

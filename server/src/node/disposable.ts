@@ -2,7 +2,8 @@
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Meta, nodeFileSystem, RobustError } from '@robustmq/core';
-import { removeDisposable, settlesWithin } from '@robustmq/core/internal';
+import { removeDisposable } from '@robustmq/core/internal/cluster';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { type DataDirectory, hasFiles } from './data-directory.ts';
 import type { NodeParts } from './node-parts.ts';
 

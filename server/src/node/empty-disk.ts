@@ -1,6 +1,6 @@
-import { readTlsFiles } from '@robustmq/broker-common';
+import { readTlsFiles } from '@robustmq/broker-common/internal/net';
 import { RobustError } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
+import type { Config } from '@robustmq/core/internal/config';
 import { isRaftMember } from '@robustmq/meta';
 import { refuseFormerCluster } from '@robustmq/meta/internal';
 import { hasFiles, leftoverClusterDataError } from './data-directory.ts';

@@ -1,8 +1,8 @@
 /** The space usage of an engine instance, as far as the node can determine from outside the engine. */
 import { statfs } from 'node:fs/promises';
 import type { Clock } from '@robustmq/core';
-import type { ConfiguredEngine } from '@robustmq/core/config';
-import { blockBytesOf } from '@robustmq/core/internal';
+import type { ConfiguredEngine } from '@robustmq/core/internal/config';
+import { blockBytesOf } from '@robustmq/core/internal/runtime';
 import type { PrometheusMetrics, Sample } from '../metrics/prometheus.ts';
 import { SlowReading } from '../metrics/slow-reading.ts';
 import { isJournal } from './journal.ts';

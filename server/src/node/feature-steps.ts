@@ -1,5 +1,5 @@
 import type { Clock, Logger, Meta, Random } from '@robustmq/core';
-import type { InternalStorage } from '@robustmq/core/internal';
+import type { InternalStorage } from '@robustmq/core/internal/storage';
 import type { followAddedEngines } from '../features/engines/rows.ts';
 import type { PrometheusMetrics } from '../metrics/prometheus.ts';
 import type { NodeEngines } from './node-engines.ts';

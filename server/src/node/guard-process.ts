@@ -1,5 +1,5 @@
 import type { Logger } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import type { RunningNode } from './running-node.ts';
 
 export interface ProcessGuard {

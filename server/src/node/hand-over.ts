@@ -1,4 +1,5 @@
-import { type InternalStorage, settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
+import type { InternalStorage } from '@robustmq/core/internal/storage';
 import type { NodeParts } from './node-parts.ts';
 
 /** The shares of `node.drainTimeoutMs` for the handover. The rest is left for the requests in flight. */

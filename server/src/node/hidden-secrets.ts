@@ -1,6 +1,5 @@
 import type { Logger } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
-import { pluginSecrets, withoutSecrets } from '@robustmq/core/internal/config';
+import { type Config, pluginSecrets, withoutSecrets } from '@robustmq/core/internal/config';
 import { isNodeLogger } from './logger.ts';
 
 /** Removes the secrets of engines and brokers from texts, because a plug-in or its driver may quote its settings. */

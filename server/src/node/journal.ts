@@ -1,5 +1,5 @@
 import type { EngineDefinition, Meta } from '@robustmq/core';
-import type { Config, ConfiguredEngine } from '@robustmq/core/config';
+import type { Config, ConfiguredEngine } from '@robustmq/core/internal/config';
 
 const NAME = 'journal';
 

@@ -3,8 +3,8 @@
  * disk.
  */
 
-import { type Logger, sleep, systemClock } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { type Logger, systemClock } from '@robustmq/core';
+import { settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 
 const FILE_OPERATIONS_TIMEOUT_MS = 1000;
 const POLL_MS = 10;

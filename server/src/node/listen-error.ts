@@ -1,4 +1,4 @@
-import { bindError } from '@robustmq/core/internal';
+import { bindError } from '@robustmq/core/internal/runtime';
 
 const BIND_CODES: readonly unknown[] = ['EADDRINUSE', 'EACCES', 'EADDRNOTAVAIL', 'ENOTFOUND'];
 

@@ -1,4 +1,4 @@
-import type { Config } from '@robustmq/core/config';
+import type { Config } from '@robustmq/core/internal/config';
 import type { Bootstrap } from '@robustmq/meta';
 import { MemoryPlan } from '../memory/memory-plan.ts';
 import { raftDirOf } from './data-directory.ts';

@@ -1,5 +1,5 @@
 /** Describes Meta's Raft group for the brokers. Only the leader knows how far each member is, so it is asked. */
-import { addressOf } from '@robustmq/broker-common/internal';
+import { addressOf } from '@robustmq/broker-common/internal/net';
 import { type Meta, type MetaQuorum, StorageError } from '@robustmq/core';
 import type { MemberStatus } from '@robustmq/meta';
 

@@ -1,5 +1,5 @@
 import { RobustError } from '@robustmq/core';
-import { type Config, type LoadConfigOptions, loadConfig } from '@robustmq/core/config';
+import { type Config, type LoadConfigOptions, loadConfig } from '@robustmq/core/internal/config';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from './plugins.ts';
 
 const OPTIONS = ['data', 'file', 'sets', 'env', 'cwd', 'engines', 'brokers', 'allowsUnfinishedEngines'];

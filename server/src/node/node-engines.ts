@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type OpenEngineInstance, StorageError } from '@robustmq/core';
-import type { ConfiguredEngine } from '@robustmq/core/config';
-import type { InternalStorage } from '@robustmq/core/internal';
+import type { ConfiguredEngine } from '@robustmq/core/internal/config';
+import type { InternalStorage } from '@robustmq/core/internal/storage';
 import type { NodeEngine } from './engine-facts.ts';
 
 type Settings = ConfiguredEngine['config'];

@@ -1,13 +1,5 @@
 /** A node's part in keeping the format (docs/decisions/091-format-number.md). */
-import {
-  type Clock,
-  type FollowedRow,
-  FollowedRows,
-  type Logger,
-  type Meta,
-  type Random,
-  RobustError,
-} from '@robustmq/core';
+import { type Clock, type Logger, type Meta, type Random, RobustError } from '@robustmq/core';
 import {
   FIRST_FORMAT,
   FORMAT,
@@ -15,15 +7,15 @@ import {
   type FormatRow,
   formatCodec,
   isSendingHeartbeats,
-  Loop,
   NODES,
   type NodeRow,
   nodeCodec,
   raiseFormat,
   readFormat,
   refuseHigherFormat,
-  rowsOf,
-} from '@robustmq/core/internal';
+} from '@robustmq/core/internal/cluster';
+import { type FollowedRow, FollowedRows, rowsOf } from '@robustmq/core/internal/meta';
+import { Loop } from '@robustmq/core/internal/runtime';
 import type { DataDirectory } from './data-directory.ts';
 import type { FormatStatus } from './format-status.ts';
 import type { Problem } from './readiness.ts';

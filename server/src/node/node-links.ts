@@ -1,10 +1,10 @@
 import { createHmac } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { needsCertificate } from '@robustmq/broker-common';
-import { addressOf, loadTlsFiles } from '@robustmq/broker-common/internal';
-import type { Clock, ClusterNode, Listener, Logger, Meta, Metrics, Peer, Peers, Random, Storage } from '@robustmq/core';
-import { FollowedRows, rowCodec } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
+import { addressOf, loadTlsFiles, needsCertificate } from '@robustmq/broker-common/internal/net';
+import type { Clock, ClusterNode, Listener, Logger, Meta, Metrics, Random, Storage } from '@robustmq/core';
+import type { Peer, Peers } from '@robustmq/core/internal/cluster';
+import type { Config } from '@robustmq/core/internal/config';
+import { FollowedRows, rowCodec } from '@robustmq/core/internal/meta';
 import { RefusedPeers } from '@robustmq/meta/internal';
 import { type Address, NodeLinks, type NodeLinksOptions, RemotePeer, serveStorage } from '@robustmq/proto';
 

@@ -4,14 +4,13 @@ import {
   type Listener,
   type Logger,
   type Meta,
-  NODE_ROLES,
   type Random,
   systemClock,
   systemRandom,
 } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
-import type { ClientPort } from '@robustmq/core/internal';
-import { traitsOf } from '@robustmq/core/internal';
+import { NODE_ROLES, traitsOf } from '@robustmq/core/internal/broker';
+import type { Config } from '@robustmq/core/internal/config';
+import type { ClientPort } from '@robustmq/core/internal/settings';
 import type { Bootstrap, MetaMember } from '@robustmq/meta';
 import type { FastifyInstance } from 'fastify';
 import type { AdminContext } from '../admin/context.ts';

@@ -1,6 +1,5 @@
-import type { Config } from '@robustmq/core/config';
-import { founderOf, loadClusterTime, waitForClusterTime } from '@robustmq/core/internal';
-import { failOn } from '@robustmq/core/internal/config';
+import { founderOf, loadClusterTime, waitForClusterTime } from '@robustmq/core/internal/cluster';
+import { type Config, failOn } from '@robustmq/core/internal/config';
 import { generateAdmin, watchAdmins } from '../features/access/first-admin.ts';
 import { accessReloadStep } from '../features/access/reload-access.ts';
 import { AddedEngines, refuseNameClash } from '../features/engines/added-engines.ts';

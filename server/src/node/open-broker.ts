@@ -1,5 +1,5 @@
 import { type Broker, RobustError } from '@robustmq/core';
-import type { ConfiguredBroker } from '@robustmq/core/config';
+import type { ConfiguredBroker } from '@robustmq/core/internal/config';
 import { listenError } from './listen-error.ts';
 
 export async function openBroker(

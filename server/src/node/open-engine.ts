@@ -1,15 +1,15 @@
 import {
   isDiskFull,
-  lockDirectory,
   type Meta,
   nodeFileSystem,
   type OpenEngineInstance,
   openInstance,
   StorageError,
-  type TopicUsage,
 } from '@robustmq/core';
-import type { ConfiguredEngine } from '@robustmq/core/config';
-import { nameInMeta, recordedEngine } from '@robustmq/core/internal';
+import type { ConfiguredEngine } from '@robustmq/core/internal/config';
+import { recordedEngine } from '@robustmq/core/internal/engine';
+import { lockDirectory } from '@robustmq/core/internal/runtime';
+import { nameInMeta, type TopicUsage } from '@robustmq/core/internal/storage';
 import { claimInstance } from '../plugins/owners.ts';
 import type { DataDirectory } from './data-directory.ts';
 import { hasEngineFiles, makeEngineFilesPrivate, makePrivate } from './private-files.ts';

@@ -1,4 +1,4 @@
-import { processDescriptors } from '@robustmq/core/internal';
+import { processDescriptors } from '@robustmq/core/internal/runtime';
 import type { NodeParts } from './node-parts.ts';
 
 /** Reports how many connections the process's limit on open files allows, and warns when clients are near it. */

@@ -1,7 +1,8 @@
 import type { SecureContextOptions } from 'node:tls';
-import { loadTlsFiles } from '@robustmq/broker-common/internal';
-import { type Clock, hasRole, type Logger, NODE_ROLES, type Random, RobustError } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
+import { loadTlsFiles } from '@robustmq/broker-common/internal/net';
+import { type Clock, type Logger, type Random, RobustError } from '@robustmq/core';
+import { hasRole, NODE_ROLES } from '@robustmq/core/internal/broker';
+import type { Config } from '@robustmq/core/internal/config';
 import { type Bootstrap, type LevelMeta, openEtcdMeta, openLevelMeta, openRaftMeta } from '@robustmq/meta';
 import type { DataDirectory } from './data-directory.ts';
 import { configuredNodeId } from './set-aside.ts';

@@ -1,13 +1,12 @@
 /** Finds a cluster's folder in a store that it may share, for a takeover or a restore. */
+
+import { type ArchiveReader, isStorageError, RobustError } from '@robustmq/core';
 import {
   type ArchiveManifest,
-  type ArchiveReader,
-  isStorageError,
   manifestNumbers,
-  RobustError,
+  manifestToRestore,
   readManifest,
-} from '@robustmq/core';
-import { manifestToRestore } from '@robustmq/core/internal';
+} from '@robustmq/core/internal/archive';
 
 export interface Folder {
   readonly reader: ArchiveReader;

@@ -1,4 +1,4 @@
-import type { PluginTable } from '@robustmq/core/config';
+import type { PluginTable } from '@robustmq/core/internal/config';
 
 /** The built-in engines and brokers. Each is imported only when a configuration uses it. */
 export const FIRST_PARTY_ENGINES: PluginTable = new Map<string, () => Promise<unknown>>([

@@ -1,7 +1,8 @@
 /** Ports that would be unsafe, for reasons that the configuration alone does not show. */
 import type { Listener } from '@robustmq/core';
-import type { Config, ConfigIssue } from '@robustmq/core/config';
-import { type ClientPort, clientPorts, isLoopback } from '@robustmq/core/internal';
+import type { Config, ConfigIssue } from '@robustmq/core/internal/config';
+import { isLoopback } from '@robustmq/core/internal/runtime';
+import { type ClientPort, clientPorts } from '@robustmq/core/internal/settings';
 import type { Bootstrap } from '@robustmq/meta';
 import { raftDirOf } from './data-directory.ts';
 import { issueAt } from './issue-at.ts';

@@ -3,7 +3,7 @@
  * unavailable, and records itself in Meta.
  */
 import { type ArchiveContext, type BlobStore, isStorageError, RobustError, StorageError } from '@robustmq/core';
-import type { ConfiguredEngine } from '@robustmq/core/config';
+import type { ConfiguredEngine } from '@robustmq/core/internal/config';
 
 export type ProbeContext = Omit<ArchiveContext, 'config'>;
 

@@ -1,6 +1,7 @@
-import type { EngineHealth, Listener, StorageStatus } from '@robustmq/core';
-import type { InternalStorage } from '@robustmq/core/internal';
+import type { EngineHealth, Listener } from '@robustmq/core';
 import { isUnhealthy } from '@robustmq/core/internal/cli';
+import type { StorageStatus } from '@robustmq/core/internal/engine';
+import type { InternalStorage } from '@robustmq/core/internal/storage';
 import type { LevelMeta } from '@robustmq/meta';
 import type { MemoryStatus } from '../memory/memory-account.ts';
 import type { FormatStatus } from './format-status.ts';

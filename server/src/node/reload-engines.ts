@@ -1,5 +1,5 @@
 /** Applies the `engines` section of a changed configuration to a running node. */
-import type { Config, ConfiguredEngine } from '@robustmq/core/config';
+import type { Config, ConfiguredEngine } from '@robustmq/core/internal/config';
 import { isSameEngine, type NodeEngines, withRotatedSettings } from './node-engines.ts';
 import { type ProbeContext, probeStore } from './probe-store.ts';
 

@@ -1,8 +1,7 @@
 /** Applies a changed configuration to a running node, either completely or not at all. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Logger, Storage } from '@robustmq/core';
-import { type Config, dotted, type Json, type Path } from '@robustmq/core/config';
-import { isObject } from '@robustmq/core/internal/config';
+import { type Config, dotted, isObject, type Json, type Path } from '@robustmq/core/internal/config';
 import type { AddedEngines } from '../features/engines/added-engines.ts';
 import { refuseUnusable } from './config-issues.ts';
 import { isNodeLogger } from './logger.ts';

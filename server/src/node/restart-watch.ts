@@ -1,5 +1,5 @@
 import type { Clock, Logger } from '@robustmq/core';
-import { Loop } from '@robustmq/core/internal';
+import { Loop } from '@robustmq/core/internal/runtime';
 import type { Readiness } from './readiness.ts';
 
 const CHECK_MS = 1000;

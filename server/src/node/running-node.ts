@@ -1,5 +1,5 @@
 import type { Listener, RobustError, Storage } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
+import type { Config } from '@robustmq/core/internal/config';
 import type { PrometheusMetrics } from '../metrics/prometheus.ts';
 import type { NodeStatus } from './readiness.ts';
 

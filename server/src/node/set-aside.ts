@@ -8,8 +8,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { lstat, readdir, rename } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { lockDirectory, nodeFileSystem, RobustError } from '@robustmq/core';
-import type { Config, ConfiguredEngine } from '@robustmq/core/config';
+import { nodeFileSystem, RobustError } from '@robustmq/core';
+import type { Config, ConfiguredEngine } from '@robustmq/core/internal/config';
+import { lockDirectory } from '@robustmq/core/internal/runtime';
 import { writeAtomically } from './data-directory.ts';
 import { isJournal } from './journal.ts';
 import { ENGINE_FILES } from './private-files.ts';

@@ -1,7 +1,7 @@
 import { flushCompileCache } from 'node:module';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import type { Config } from '@robustmq/core/config';
+import type { Config } from '@robustmq/core/internal/config';
 import { limitHeapGrowth } from '../memory/heap-growth.ts';
 import { MemoryPlan } from '../memory/memory-plan.ts';
 

@@ -1,7 +1,7 @@
 /** Stops the parts of a node in the reverse of their start order, within a deadline. */
 
 import { type Clock, type Logger, RobustError, type Timer } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 
 /**
  * Minimum total time for a graceful stop, in which the brokers drain and then the storage. A short

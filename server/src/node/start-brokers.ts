@@ -1,11 +1,14 @@
 /** The last steps of a node's startup: the services that brokers share, and the brokers. */
 
-import { DelayedMessages, Queues, type Schemas } from '@robustmq/broker-common';
-import { reserveTopics } from '@robustmq/broker-common/internal';
+import { DelayedMessages } from '@robustmq/broker-common/internal/delayed';
+import { Queues } from '@robustmq/broker-common/internal/queue';
+import type { Schemas } from '@robustmq/broker-common/internal/schemas';
+import { reserveTopics } from '@robustmq/broker-common/internal/topics';
 import type { MqttSettings } from '@robustmq/broker-mqtt';
-import type { Config } from '@robustmq/core/config';
-import { exposedPorts, type InternalStorage, scopedMeta } from '@robustmq/core/internal';
-import { failOn } from '@robustmq/core/internal/config';
+import { type Config, failOn } from '@robustmq/core/internal/config';
+import { scopedMeta } from '@robustmq/core/internal/engine';
+import { exposedPorts } from '@robustmq/core/internal/settings';
+import type { InternalStorage } from '@robustmq/core/internal/storage';
 import { reportingAuthorizer } from '../features/access/reporting-authorizer.ts';
 import { claimInstance, isBuiltIn, plugInName } from '../plugins/owners.ts';
 import { inOpeningOrder } from './broker-order.ts';

@@ -1,8 +1,9 @@
 /** The first steps of a node's startup, which need neither Meta nor other nodes. */
 
-import type { Access } from '@robustmq/broker-common';
-import { type MemoryShare, nodeFileSystem } from '@robustmq/core';
-import { ClusterClock } from '@robustmq/core/internal';
+import type { Access } from '@robustmq/broker-common/internal/access';
+import { nodeFileSystem } from '@robustmq/core';
+import { ClusterClock } from '@robustmq/core/internal/cluster';
+import type { MemoryShare } from '@robustmq/core/internal/runtime';
 import { adminNames } from '../admin/browser-guard.ts';
 import type { AdminParts } from '../admin/context.ts';
 import { NodeReports } from '../admin/node-reports.ts';

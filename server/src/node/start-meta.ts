@@ -1,15 +1,12 @@
 /** The steps of a node's startup that open Meta and load what is stored in it. */
 
-import { Schemas } from '@robustmq/broker-common';
+import { Schemas } from '@robustmq/broker-common/internal/schemas';
 import { type Meta, RobustError } from '@robustmq/core';
-import { type AccessValues, describeIssue } from '@robustmq/core/config';
-import {
-  initCluster,
-  isSendingHeartbeats,
-  markHistory,
-  refuseHalfRestored,
-  skipLostCommits,
-} from '@robustmq/core/internal';
+import { refuseHalfRestored } from '@robustmq/core/internal/archive';
+import { initCluster, isSendingHeartbeats, markHistory } from '@robustmq/core/internal/cluster';
+import { describeIssue } from '@robustmq/core/internal/config';
+import { skipLostCommits } from '@robustmq/core/internal/recovery';
+import type { AccessValues } from '@robustmq/core/internal/settings';
 import { unusedAdminPassword, useAdminPassword } from '../features/access/first-admin.ts';
 import { setMonitorUser } from '../features/access/monitor-user.ts';
 import { NodeAccess } from '../features/access/node-access.ts';

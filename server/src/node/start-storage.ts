@@ -1,16 +1,11 @@
 /** The steps of a node's startup that open the links to other nodes, the engines and the storage. */
 
-import { type OpenEngineInstance, type StorageOptions, TopicUsage } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
-import {
-  followWalEnd,
-  type InternalStorage,
-  openDirectoryMarker,
-  openInternalStorage,
-  StoreLeases,
-  skipLostTails,
-  type WalEndContext,
-} from '@robustmq/core/internal';
+import type { OpenEngineInstance, StorageOptions } from '@robustmq/core';
+import type { Config } from '@robustmq/core/internal/config';
+import { StoreLeases } from '@robustmq/core/internal/engine';
+import { followWalEnd, skipLostTails, type WalEndContext } from '@robustmq/core/internal/recovery';
+import { openDirectoryMarker } from '@robustmq/core/internal/runtime';
+import { type InternalStorage, openInternalStorage, TopicUsage } from '@robustmq/core/internal/storage';
 import { COMMIT } from '../commit.ts';
 import { unregisterPools } from '../memory/memory-account.ts';
 import { isBuiltIn, plugInName } from '../plugins/owners.ts';

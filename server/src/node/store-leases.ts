@@ -1,28 +1,22 @@
 /** The steps of a node's startup that keep a copy or a backup of it from changing the original's stores. */
 import { hostname } from 'node:os';
-import { valueService } from '@robustmq/broker-common/internal';
+import { valueService } from '@robustmq/broker-common/internal/state';
+import { type ArchiveReader, describeError, type Meta, type SegmentRead, type TopicPolicy } from '@robustmq/core';
+import { openArchive } from '@robustmq/core/internal/archive';
+import { markHistory } from '@robustmq/core/internal/cluster';
+import { StoreLeases } from '@robustmq/core/internal/engine';
 import {
-  type ArchiveReader,
-  describeError,
-  type Meta,
-  openArchive,
-  type SegmentRead,
-  type TopicPolicy,
-} from '@robustmq/core';
-import {
-  AppendFences,
   type ChunkQuery,
   type ClusterAccess,
-  type InternalStorage,
   inspectSegment,
-  markHistory,
   type ResumedStore,
   readChunk,
   resumeFromBackup,
   type SegmentQuery,
-  StoreLeases,
-  servicesOf,
-} from '@robustmq/core/internal';
+} from '@robustmq/core/internal/recovery';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { AppendFences } from '@robustmq/core/internal/shard';
+import type { InternalStorage } from '@robustmq/core/internal/storage';
 import type { CommonContext } from './feature-steps.ts';
 import type { NodeEngines } from './node-engines.ts';
 import type { NodeParts } from './node-parts.ts';

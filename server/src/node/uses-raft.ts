@@ -1,4 +1,4 @@
-import type { Config } from '@robustmq/core/config';
+import type { Config } from '@robustmq/core/internal/config';
 import { type Bootstrap, isRaftMember } from '@robustmq/meta';
 
 /** Whether the node is, or is about to become, part of a Raft cluster. */

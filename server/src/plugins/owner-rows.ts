@@ -1,6 +1,7 @@
 /** The rows in Meta that say whether an instance belongs to a built-in or to a plug-in of the same name. */
-import { type Meta, type Random, rowCodec } from '@robustmq/core';
-import { type PluginKind, recordedEngine } from '@robustmq/core/internal';
+import type { Meta, Random } from '@robustmq/core';
+import { type PluginKind, recordedEngine } from '@robustmq/core/internal/engine';
+import { rowCodec } from '@robustmq/core/internal/meta';
 
 export interface Instance {
   readonly kind: PluginKind;

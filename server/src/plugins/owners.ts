@@ -1,7 +1,7 @@
 /** Keeps the data of a plug-in from the built-in of the same name, and the reverse. */
 import { type Meta, type Random, StorageError } from '@robustmq/core';
-import type { ConfiguredBroker, ConfiguredEngine } from '@robustmq/core/config';
-import { builtInUse, isReservedName, type PluginKind } from '@robustmq/core/internal';
+import type { ConfiguredBroker, ConfiguredEngine } from '@robustmq/core/internal/config';
+import { builtInUse, isReservedName, type PluginKind } from '@robustmq/core/internal/engine';
 import { mayOpenUncertain, recordInferredOwner } from '../stored/unrecorded-owners.ts';
 import { type Instance, type Owner, type OwnerContext, readOwner, storesData, writeOwner } from './owner-rows.ts';
 

@@ -1,4 +1,4 @@
-import type { Access, Rule } from '@robustmq/broker-common';
+import type { Access, Rule } from '@robustmq/broker-common/internal/access';
 import type { Logger } from '@robustmq/core';
 import { ruleProblem } from '../features/access/rule-problem.ts';
 import type { Problem } from '../node/readiness.ts';

@@ -3,8 +3,8 @@
  * record, so it needs no entry here.
  */
 import type { Meta } from '@robustmq/core';
-import type { ConfiguredBroker, ConfiguredEngine } from '@robustmq/core/config';
-import { isReservedName } from '@robustmq/core/internal';
+import type { ConfiguredBroker, ConfiguredEngine } from '@robustmq/core/internal/config';
+import { isReservedName } from '@robustmq/core/internal/engine';
 import {
   type Instance,
   type Owner,

@@ -1,6 +1,6 @@
-import { type QueueContents, QueueLookup } from '@robustmq/broker-common/internal';
-import { Pace, RobustError, type Shard, type StorageAdapter, systemClock } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal';
+import { type QueueContents, QueueLookup } from '@robustmq/broker-common/internal/queue';
+import { RobustError, type Shard, type StorageAdapter, systemClock } from '@robustmq/core';
+import { Pace, servicesOf } from '@robustmq/core/internal/runtime';
 import { recordsIn } from '../features/records/record-lines.ts';
 import { type RecordJson, toJson } from '../features/records/record-to-json.ts';
 

@@ -1,5 +1,5 @@
 import { RobustError } from '@robustmq/core';
-import { type Config, ConfigError, Draft, describeIssue, type Json, type Path } from '@robustmq/core/config';
+import { type Config, ConfigError, Draft, describeIssue, type Json, type Path } from '@robustmq/core/internal/config';
 import { checkBody } from '../admin/bodies.ts';
 import { nodeConfig } from '../node/node-config.ts';
 import { FIRST_PARTY_BROKERS } from '../node/plugins.ts';

@@ -1,6 +1,7 @@
 import { type Meta, RobustError, silentLogger, systemClock, systemRandom } from '@robustmq/core';
-import { type Config, topicOverrides } from '@robustmq/core/config';
-import { skipProducerIds } from '@robustmq/core/internal';
+import type { Config } from '@robustmq/core/internal/config';
+import { topicOverrides } from '@robustmq/core/internal/settings';
+import { skipProducerIds } from '@robustmq/core/internal/topics';
 import { checkBody } from '../admin/bodies.ts';
 import { startNode } from '../node/node.ts';
 import type { RunningNode } from '../node/running-node.ts';

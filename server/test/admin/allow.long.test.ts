@@ -1,8 +1,10 @@
 import { readdir, readFile } from 'node:fs/promises';
-import { DelayedMessages, Queues, Schemas } from '@robustmq/broker-common';
-import { AccessStore } from '@robustmq/broker-common/internal';
+import { AccessStore } from '@robustmq/broker-common/internal/access';
+import { DelayedMessages } from '@robustmq/broker-common/internal/delayed';
+import { Queues } from '@robustmq/broker-common/internal/queue';
+import { Schemas } from '@robustmq/broker-common/internal/schemas';
 import { systemClock } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
 import { expect, onTestFinished, test } from 'vitest';
 import { AdminServer } from '../../src/admin/server.ts';
 import { nodeFeatures } from '../../src/features/registry.ts';

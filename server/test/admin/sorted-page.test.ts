@@ -1,4 +1,4 @@
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { withoutHiddenTopics } from '../../src/admin/hidden-topics.ts';

@@ -1,5 +1,6 @@
-import { StorageError, sleep } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { StorageError } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test, vi } from 'vitest';
 import { retryWhileMoving } from '../../src/admin/while-moving.ts';
 

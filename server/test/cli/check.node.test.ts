@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runCommand } from '@robustmq/server';
 import { expect, test } from 'vitest';
+import { runCommand } from '../../src/cli/run.ts';
 import { inFolder } from '../support/node-fixture.ts';
 
 async function check(yaml) {

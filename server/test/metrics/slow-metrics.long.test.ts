@@ -1,5 +1,5 @@
 import { silentLogger } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test, vi } from 'vitest';
 import { addMetaMetrics } from '../../src/features/cluster/metrics.ts';
 import { addStoredMetrics } from '../../src/features/cost/metrics.ts';

@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
-import { rowsOf } from '@robustmq/core/internal';
+import { rowsOf } from '@robustmq/core/internal/meta';
 import { startNode } from '@robustmq/server';
 import amqp from 'amqplib';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';

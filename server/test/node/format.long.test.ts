@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { systemRandom } from '@robustmq/core';
-import { ANNOUNCEMENT, nodeCodec, raiseFormat, readFormat } from '@robustmq/core/internal';
+import { ANNOUNCEMENT, nodeCodec, raiseFormat, readFormat } from '@robustmq/core/internal/cluster';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../../../test/support/free-port.ts';

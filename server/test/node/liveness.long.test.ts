@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { EngineContext } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
+import type { Config } from '@robustmq/core/internal/config';
 import { expect, test } from 'vitest';
 import { withThreadKiller } from '../../../test/support/end-thread.ts';
 import { freePorts } from '../../../test/support/free-port.ts';

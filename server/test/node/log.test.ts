@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { createLogger } from '../../src/node/logger.ts';
 

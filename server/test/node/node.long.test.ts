@@ -10,8 +10,8 @@ import {
   isDiskFull,
   silentLogger,
 } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
-import { VirtualClock } from '@robustmq/core/testing';
+import type { Config } from '@robustmq/core/internal/config';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { startNode } from '@robustmq/server';
 import { describe, expect, test } from 'vitest';
 import { freePort } from '../../../test/support/free-port.ts';

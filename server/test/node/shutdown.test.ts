@@ -1,5 +1,5 @@
 import { silentLogger } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { Shutdown, type StopSteps } from '../../src/node/shutdown.ts';
 

@@ -1,7 +1,7 @@
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { systemRandom } from '@robustmq/core';
-import { initCluster } from '@robustmq/core/internal';
+import { initCluster } from '@robustmq/core/internal/cluster';
 import { MemoryMeta } from '@robustmq/core/testing';
 import azure from '@robustmq/engine-azure';
 import localFile from '@robustmq/engine-local-file';

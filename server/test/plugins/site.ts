@@ -3,9 +3,10 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Meta } from '@robustmq/core';
-import { type Config, loadConfig } from '@robustmq/core/config';
-import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, type RunningNode, startNode } from '@robustmq/server';
+import { type Config, loadConfig } from '@robustmq/core/internal/config';
+import { type RunningNode, startNode } from '@robustmq/server';
 import { onTestFinished } from 'vitest';
+import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../../src/node/plugins.ts';
 import { recordingLogger } from '../support/node-fixture.ts';
 
 const BASE = ['admin.port=0', 'brokers.mqtt.enabled=false', 'brokers.kafka.enabled=false', 'cluster.port=0'];

@@ -1,6 +1,6 @@
 /** Nodes and commands for the tests of added engine instances. */
 import { silentLogger, systemRandom } from '@robustmq/core';
-import { initCluster } from '@robustmq/core/internal';
+import { initCluster } from '@robustmq/core/internal/cluster';
 import { startNode } from '@robustmq/server';
 import { expect } from 'vitest';
 import { command, configIn, inFolder } from './node-fixture.ts';

@@ -7,7 +7,7 @@ import {
   RobustError,
   type StorageAdapter,
 } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
+import type { Config } from '@robustmq/core/internal/config';
 
 interface FakeGroup {
   readonly consumers: ConsumerGroupDetails['consumers'];

@@ -2,16 +2,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Logger, silentLogger } from '@robustmq/core';
-import { type Config, loadConfig } from '@robustmq/core/config';
-import {
-  FIRST_PARTY_BROKERS,
-  FIRST_PARTY_ENGINES,
-  type Io,
-  type NodeWorld,
-  type RunningNode,
-  runCommand,
-  startNode,
-} from '@robustmq/server';
+import { type Config, loadConfig } from '@robustmq/core/internal/config';
+import { type NodeWorld, type RunningNode, startNode } from '@robustmq/server';
+import type { Io } from '../../src/cli/command.ts';
+import { runCommand } from '../../src/cli/run.ts';
+import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../../src/node/plugins.ts';
 
 export const FREE_PORTS = ['admin.port=0', 'brokers.mqtt.port=0', 'brokers.kafka.port=0'];
 

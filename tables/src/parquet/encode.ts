@@ -1,5 +1,5 @@
 /** Turns records into rows. */
-import type { RecordHeader } from '@robustmq/core/batch';
+import type { RecordHeader } from '@robustmq/core';
 import type { EncodeResult } from '../data-file.ts';
 import { dayOf, MIN_PLAUSIBLE_MS } from '../days.ts';
 import type { TypedValue, ValueDecoder } from '../values/value-decoder.ts';

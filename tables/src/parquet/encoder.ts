@@ -1,7 +1,6 @@
-import type { Schemas } from '@robustmq/broker-common';
-import { Semaphore } from '@robustmq/broker-common/internal';
-import { type Clock, Pace } from '@robustmq/core';
-import { JobFailed, JobThread, threadError } from '@robustmq/core/internal';
+import type { Schemas } from '@robustmq/broker-common/internal/schemas';
+import type { Clock } from '@robustmq/core';
+import { JobFailed, JobThread, Pace, Semaphore, threadError } from '@robustmq/core/internal/runtime';
 import type { EncodedFile, EncodeRequest, EncodeResult, FileEncoder, ShardBatches, SplitResult } from '../data-file.ts';
 import type { TableColumns } from '../schema.ts';
 import { lookUpSubject } from '../values/subject.ts';

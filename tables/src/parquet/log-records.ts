@@ -1,4 +1,5 @@
-import { nextOffset, RecordCursor, type RecordHeader, readHeader } from '@robustmq/core/batch';
+import { nextOffset, type RecordHeader, readHeader } from '@robustmq/core';
+import { RecordCursor } from '@robustmq/core/internal/batch';
 import { free } from './growing-buffer.ts';
 import type { BatchInput } from './jobs.ts';
 import { MAX_TIMESTAMP, MIN_TIMESTAMP } from './layout.ts';

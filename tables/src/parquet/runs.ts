@@ -7,7 +7,7 @@
  * The key and the later fields each begin with an int32 length, which is -1 for null.
  */
 import { zstdDecompressSync } from 'node:zlib';
-import type { RecordHeader } from '@robustmq/core/batch';
+import type { RecordHeader } from '@robustmq/core';
 import { MAX_SORTED_DAYS, type Run, SORT_PARTITIONS, type SplitResult } from '../data-file.ts';
 import { dayOf } from '../days.ts';
 import { compress } from './chunk.ts';

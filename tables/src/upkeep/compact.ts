@@ -1,5 +1,5 @@
 /** Merges a table's small files and manifests. Full manifests are left alone, so the work does not grow with age. */
-import { TABLE_FAN_IN, TABLE_MAX_OPEN_MANIFESTS } from '@robustmq/core/internal';
+import { TABLE_FAN_IN, TABLE_MAX_OPEN_MANIFESTS } from '@robustmq/core/internal/settings';
 import type { TableContext } from '../context.ts';
 import { dayOf } from '../days.ts';
 import { type Draft, FILES_PER_MANIFEST, sumOf } from '../draft.ts';

@@ -6,7 +6,7 @@ import {
   decodeAvro,
   type Source,
   valueBranches,
-} from '@robustmq/broker-common/internal/schemas';
+} from '@robustmq/broker-common/internal/schema-parsers';
 import { DECIMAL_DIGITS } from '../parquet/layout.ts';
 import { asRoot, decimal, type LazyShape, type ValueReader } from './shape.ts';
 

@@ -4,7 +4,7 @@ import {
   type LogicalValue,
   PayloadMismatch,
   printJson,
-} from '@robustmq/broker-common/internal/schemas';
+} from '@robustmq/broker-common/internal/schema-parsers';
 import { DAY_MS } from '../days.ts';
 import { type Cell, LEVEL_BYTES } from '../parquet/file-writer.ts';
 import { DECIMAL_DIGITS, MAX_TIMESTAMP, MIN_TIMESTAMP } from '../parquet/layout.ts';

@@ -1,5 +1,5 @@
 /** Only types are taken from a JSON Schema. Values are not validated again, because a pattern can run forever. */
-import { decodeJson, jsonFormat, type SchemaNode, type Source } from '@robustmq/broker-common/internal/schemas';
+import { decodeJson, jsonFormat, type SchemaNode, type Source } from '@robustmq/broker-common/internal/schema-parsers';
 import { asRoot, type LazyShape, type ScalarShape, type ValueReader } from './shape.ts';
 
 /** How many subschemas are considered for one value. */

@@ -9,7 +9,7 @@ import {
   type Source,
   TYPES,
   withWellKnown,
-} from '@robustmq/broker-common/internal/schemas';
+} from '@robustmq/broker-common/internal/schema-parsers';
 import { asRoot, decimal, type LazyShape, type ScalarShape, type ShapedValue, type ValueReader } from './shape.ts';
 
 /** Holds the name of a value's message, unless that is the file's first. Its column is `_message`. */

@@ -1,4 +1,4 @@
-import { PayloadMismatch, PLAIN_LIMITS, type Source } from '@robustmq/broker-common/internal/schemas';
+import { PayloadMismatch, PLAIN_LIMITS, type Source } from '@robustmq/broker-common/internal/schema-parsers';
 import { avroReader } from './avro.ts';
 import { jsonReader } from './json-schema.ts';
 import { protobufReader } from './protobuf.ts';

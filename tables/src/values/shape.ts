@@ -1,5 +1,5 @@
 /** The type of a decoded value, in the same terms for all schema formats. */
-import type { DecodedValue } from '@robustmq/broker-common/internal/schemas';
+import type { DecodedValue } from '@robustmq/broker-common/internal/schema-parsers';
 import { DECIMAL_DIGITS } from '../parquet/layout.ts';
 import type { PrimitiveType } from '../schema.ts';
 

@@ -1,13 +1,14 @@
 /** What the main thread looks up in the registry for the encoder's thread. */
-import type { Schemas } from '@robustmq/broker-common';
+
+import type { Source, SubjectVersion } from '@robustmq/broker-common/internal/schema-parsers';
 import {
   countLostSchemas,
   internalRegistry,
   type SchemaRow,
+  type Schemas,
   subjectOf,
   tableSubjectOf,
-} from '@robustmq/broker-common/internal';
-import type { Source, SubjectVersion } from '@robustmq/broker-common/internal/schemas';
+} from '@robustmq/broker-common/internal/schemas';
 import type { Topic } from '@robustmq/core';
 
 export type ValueVersion = SubjectVersion & {

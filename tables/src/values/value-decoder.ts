@@ -4,8 +4,8 @@ import {
   SCHEMA_LIMITS,
   type Source,
   VersionHistory,
-} from '@robustmq/broker-common/internal/schemas';
-import type { RecordHeader } from '@robustmq/core/batch';
+} from '@robustmq/broker-common/internal/schema-parsers';
+import type { RecordHeader } from '@robustmq/core';
 import type { Cell } from '../parquet/file-writer.ts';
 import type { TableColumns } from '../schema.ts';
 import { type Binding, bind } from './binding.ts';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { CODECS } from '@robustmq/core/batch';
-import { SeededRandom } from '@robustmq/core/testing';
+import { CODECS } from '@robustmq/core/internal/batch';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { parquetMetadata } from 'hyparquet';
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { DAY_MS } from '../../src/days.ts';

@@ -1,8 +1,9 @@
 /** An encoder with a real thread and registry. Its files are read with hyparquet's own reader. */
 import { zstdDecompressSync } from 'node:zlib';
-import { Schemas } from '@robustmq/broker-common';
+import { Schemas } from '@robustmq/broker-common/internal/schemas';
 import { encodeBatch, noopMetrics, silentLogger, systemClock } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { parquetReadObjects } from 'hyparquet';
 import { ParquetEncoder } from '../../src/parquet/encoder.ts';
 import { membersOf } from '../../src/parquet/layout.ts';

@@ -1,6 +1,6 @@
 /** Random Avro schemas, later versions of them, and values. */
 
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import avsc from 'avsc';
 
 const PRIMITIVES = ['boolean', 'int', 'long', 'float', 'double', 'string'];

@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { framed, openEncoder } from '../parquet/harness.ts';
 

@@ -1,4 +1,4 @@
-import { shardOf } from '@robustmq/broker-common';
+import { shardOf } from '@robustmq/broker-common/internal/topics';
 import { encodeBatch } from '@robustmq/core';
 import { unsupportedApis } from '../../../brokers/kafka/src/api/unsupported-apis.ts';
 import { fetchOne, produceTo } from '../../../brokers/kafka/test/support/requests.ts';

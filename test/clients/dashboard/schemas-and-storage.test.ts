@@ -1,5 +1,5 @@
 /** The Schemas view, decoded messages and the storage timeline, in a real browser. */
-import { holdAnnotations } from '@robustmq/core/internal';
+import { holdAnnotations } from '@robustmq/core/internal/settings';
 import avsc from 'avsc';
 import { afterAll, expect, test } from 'vitest';
 import { DAY_MS, HOUR_MS, PASSWORD, startPlantedNode, THREE_TIERS } from '../../../server/test/support/planted-node.ts';

@@ -1,5 +1,5 @@
 /** What each protocol's folder provides to the differential runner. See README.md. */
-import type { SeededRandom } from '@robustmq/core/testing';
+import type { SeededRandom } from '@robustmq/core/internal/testing';
 
 export type ProtocolName = 'mqtt' | 'amqp' | 'kafka' | 'rocketmq';
 

@@ -1,7 +1,7 @@
 /** Plays seeded scenarios against the original brokers and against our nodes. README.md has the flags. */
 import { readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { seed as defaultSeed } from '../../support/seeds.ts';
 import { againstOriginal, type Comparison, type Steps, shrink, throughFault } from './compare.ts';
 import type { Interrupt, Protocol } from './protocol.ts';

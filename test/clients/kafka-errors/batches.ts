@@ -1,4 +1,5 @@
-import { type BatchHeader, readHeader, writeCrc, writeHeader } from '@robustmq/core';
+import { type BatchHeader, readHeader } from '@robustmq/core';
+import { writeCrc, writeHeader } from '@robustmq/core/internal/batch';
 import { type EncodeOptions, encodeBatch } from '../../../core/src/batch/records.ts';
 
 /** Encodes a batch of one record, which has a key by default. */

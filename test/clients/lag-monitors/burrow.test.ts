@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { shardOf } from '@robustmq/broker-common';
+import { shardOf } from '@robustmq/broker-common/internal/topics';
 import kafkajs from 'kafkajs';
 import { onTestFailed, onTestFinished, test } from 'vitest';
 import { ClusterNodes } from '../../support/cluster-nodes.ts';

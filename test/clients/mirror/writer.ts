@@ -1,4 +1,4 @@
-import { type EncodeOptions, encodeBatch } from '@robustmq/core/batch';
+import { type EncodeOptions, encodeBatch } from '@robustmq/core';
 import { until } from '../../support/wait.ts';
 import { connectKafka } from '../access/kafka-client.ts';
 

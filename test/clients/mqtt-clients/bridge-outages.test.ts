@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { BridgeSite, bridgesSetting, Link, numbered, Watcher } from '../../support/bridge-site.ts';
 import { seed } from '../../support/seeds.ts';

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { seed } from '../../support/seeds.ts';
 import { until } from '../../support/wait.ts';
 import type { ReadingWriter } from './readings.ts';

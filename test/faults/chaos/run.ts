@@ -7,7 +7,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { seed as defaultSeed } from '../../support/seeds.ts';
 import { startMinio } from '../../support/servers/s3-server.ts';
 import { SERVICE_RETURNS_MS } from '../../support/service-returns.ts';

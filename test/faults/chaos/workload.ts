@@ -1,4 +1,4 @@
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import type { ClusterNodes } from '../../support/cluster-nodes.ts';
 import { inTime, until } from '../../support/wait.ts';
 import type { History } from '../crash/history.ts';

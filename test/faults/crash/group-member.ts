@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { checkBatch, forEachBatch, type Random } from '@robustmq/core';
+import { forEachBatch, type Random } from '@robustmq/core';
+import { checkBatch } from '@robustmq/core/internal/batch';
 import {
   commitOffset,
   committedOffset,

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { checkBatch, decodeRecords, forEachBatch, type Random } from '@robustmq/core';
+import { decodeRecords, forEachBatch, type Random } from '@robustmq/core';
+import { checkBatch } from '@robustmq/core/internal/batch';
 import { KafkaWire } from '../../support/kafka-wire.ts';
 import type { History } from './history.ts';
 

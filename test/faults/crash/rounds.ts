@@ -21,7 +21,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import type { Shard } from '../../support/group-wire.ts';
 import { KafkaWire } from '../../support/kafka-wire.ts';
 import { seed as defaultSeed } from '../../support/seeds.ts';

@@ -1,4 +1,4 @@
-import { runCommand } from '@robustmq/server';
+import { runCommand } from '../../../server/src/cli/run.ts';
 import { type Ports, ServerProcess } from '../../support/server-process.ts';
 
 /** One node with one data directory, across restarts. Operator commands go through the real command line. */

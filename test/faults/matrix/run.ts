@@ -12,7 +12,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { Random } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { seed as defaultSeed } from '../../support/seeds.ts';
 import { dataFollows, ENGINES, type Pair, pairsOf, Stores } from './engines.ts';
 import { Group } from './group.ts';

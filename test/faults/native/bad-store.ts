@@ -2,8 +2,15 @@ import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { encodeBatch, type Meta, type Shard, type StorageError, silentLogger } from '@robustmq/core';
-import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
+import {
+  decodeRecords,
+  encodeBatch,
+  forEachBatch,
+  type Meta,
+  type Shard,
+  type StorageError,
+  silentLogger,
+} from '@robustmq/core';
 import type { RunningNode } from '@robustmq/server';
 import { expect, vi } from 'vitest';
 import { MEDIUM_KEY, mediumCodec, segmentCodec, segmentKey } from '../../../engines/objects/src/meta/rows.ts';

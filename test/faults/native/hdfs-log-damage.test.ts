@@ -1,6 +1,5 @@
 import { join } from 'node:path';
-import type { Shard, StorageError } from '@robustmq/core';
-import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
+import { decodeRecords, forEachBatch, type Shard, type StorageError } from '@robustmq/core';
 import { Kafka, logLevel } from 'kafkajs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { inFolder } from '../../../server/test/support/node-fixture.ts';

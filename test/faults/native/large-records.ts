@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { encodeBatch } from '@robustmq/core';
-import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
+import { decodeRecords, encodeBatch, forEachBatch } from '@robustmq/core';
 import { expect } from 'vitest';
 import { KafkaWire } from '../../support/kafka-wire.ts';
 

@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { encodeBatch, isStorageError, type Shard } from '@robustmq/core';
-import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
+import { decodeRecords, encodeBatch, forEachBatch, isStorageError, type Shard } from '@robustmq/core';
 import { expect } from 'vitest';
 
 const IN_FLIGHT = 20;

@@ -1,8 +1,8 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { shardOf } from '@robustmq/broker-common';
-import { SeededRandom } from '@robustmq/core/testing';
+import { shardOf } from '@robustmq/broker-common/internal/topics';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { freePort } from '../../support/free-port.ts';

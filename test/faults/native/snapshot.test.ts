@@ -1,6 +1,6 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { command, inFolder } from '../../../server/test/support/node-fixture.ts';
 import { ClusterNodes } from '../../support/cluster-nodes.ts';

@@ -1,15 +1,10 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Logger, Shard } from '@robustmq/core';
-import { loadConfig } from '@robustmq/core/config';
-import {
-  FIRST_PARTY_BROKERS,
-  FIRST_PARTY_ENGINES,
-  type NodeWorld,
-  type RunningNode,
-  startNode,
-} from '@robustmq/server';
+import { loadConfig } from '@robustmq/core/internal/config';
+import { type NodeWorld, type RunningNode, startNode } from '@robustmq/server';
 import { expect, vi } from 'vitest';
+import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../../../server/src/node/plugins.ts';
 import { inFolder, urlOf } from '../../../server/test/support/node-fixture.ts';
 import { Producer } from './producer.ts';
 

@@ -1,6 +1,6 @@
 import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { CORE_VERSION } from '@robustmq/core/internal';
+import { CORE_VERSION } from '@robustmq/core/internal/runtime';
 import { expect, test } from 'vitest';
 import { filesWithVersion } from '../../../tools/release/version-files.ts';
 import { ROOT } from '../../support/root.ts';

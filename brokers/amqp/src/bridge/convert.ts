@@ -1,11 +1,8 @@
 /** Converts messages between MQTT and AMQP. docs/reference/protocols/amqp-mqtt.md has the table. */
-import {
-  type Message as MqttMessage,
-  RESERVED_PREFIX,
-  topicNameProblem,
-  type UserProperty,
-  utf8Text,
-} from '@robustmq/broker-common';
+
+import { RESERVED_PREFIX, utf8Text } from '@robustmq/broker-common';
+import type { Message as MqttMessage, UserProperty } from '@robustmq/broker-common/internal/mqtt';
+import { topicNameProblem } from '@robustmq/broker-common/internal/topics';
 import { type FieldValue, type Message, NO_FIELDS, type Properties } from '../model/message.ts';
 import { ttlOf } from '../record/record.ts';
 import { isReplyQueue } from '../topology/reply-names.ts';

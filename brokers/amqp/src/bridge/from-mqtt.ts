@@ -1,15 +1,15 @@
-import type { Message as MqttMessage } from '@robustmq/broker-common';
-import {
-  type AmqpSender,
-  type Bridge,
-  type BridgeCopy,
-  type CopyOptions,
-  type QueueAnswers,
-  type QueueCopies,
-  TimeBudget,
-} from '@robustmq/broker-common/internal';
+import type {
+  AmqpSender,
+  Bridge,
+  BridgeCopy,
+  CopyOptions,
+  Message as MqttMessage,
+  QueueAnswers,
+  QueueCopies,
+} from '@robustmq/broker-common/internal/mqtt';
+import { TimeBudget } from '@robustmq/broker-common/internal/net';
 import { type BrokerContext, isStorageError, type Principal, RobustError, StorageError } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import { MAX_HEADERS } from '../limits.ts';
 import { type Message, NO_FIELDS } from '../model/message.ts';

@@ -1,4 +1,5 @@
-import { AmqpPermissions, type Bridge } from '@robustmq/broker-common/internal';
+import { AmqpPermissions } from '@robustmq/broker-common/internal/access';
+import type { Bridge } from '@robustmq/broker-common/internal/mqtt';
 import type { BrokerContext } from '@robustmq/core';
 import type { AmqpSettings } from '../settings.ts';
 import type { Topology } from '../topology/topology.ts';

@@ -1,4 +1,4 @@
-export { swapSeparators } from '@robustmq/broker-common/internal';
+export { swapSeparators } from '@robustmq/broker-common/internal/topics';
 
 /** The exchange that bridges MQTT and AMQP. */
 export const TOPIC_EXCHANGE = 'amq.topic';

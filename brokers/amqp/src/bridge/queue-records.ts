@@ -1,4 +1,4 @@
-import { type Publish, sizeOf } from '@robustmq/broker-common';
+import { type Publish, sizeOf } from '@robustmq/broker-common/internal/state';
 import type { Message } from '../model/message.ts';
 import { rulesOf } from '../queue/rules.ts';
 import type { KnownQueue } from '../topology/catalog.ts';

@@ -1,6 +1,5 @@
-import type { Message as MqttMessage } from '@robustmq/broker-common';
-import type { Bridge, BridgeCopy } from '@robustmq/broker-common/internal';
-import { DELAY_HEADERS } from '@robustmq/broker-common/internal';
+import { DELAY_HEADERS } from '@robustmq/broker-common/internal/delayed';
+import type { Bridge, BridgeCopy, Message as MqttMessage } from '@robustmq/broker-common/internal/mqtt';
 import { isStorageError, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { type Catalog, DEFAULT_HOST, type KnownExchange } from '../topology/catalog.ts';

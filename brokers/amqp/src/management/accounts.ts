@@ -1,5 +1,10 @@
-import { Access, type UserChange, type UserRow } from '@robustmq/broker-common';
-import type { HostPermission, TopicPermission } from '@robustmq/broker-common/internal';
+import {
+  Access,
+  type HostPermission,
+  type TopicPermission,
+  type UserChange,
+  type UserRow,
+} from '@robustmq/broker-common/internal/access';
 import { type LimitValues, userLimitsIn } from '../topology/limits.ts';
 import { badRequest, type Call, requireFound } from './call.ts';
 import { sortByName } from './listing.ts';

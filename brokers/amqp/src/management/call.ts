@@ -1,15 +1,15 @@
-import type { TaggedResource } from '@robustmq/broker-common/internal';
-import {
-  type BrokerContext,
-  type HttpRequest,
-  type HttpResponse,
-  type HttpRoute,
-  type Listener,
-  type Operation,
-  Pace,
-  type Resource,
+import type { TaggedResource } from '@robustmq/broker-common/internal/access';
+import type {
+  BrokerContext,
+  HttpRequest,
+  HttpResponse,
+  HttpRoute,
+  Listener,
+  Operation,
+  Resource,
 } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+import { wouldAllow } from '@robustmq/core/internal/broker';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import type { AmqpSettings } from '../settings.ts';
 import type { KnownHost } from '../topology/catalog.ts';

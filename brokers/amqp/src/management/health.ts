@@ -1,5 +1,5 @@
 /** Health checks for probes. Each returns 200, or 503 with a reason. */
-import { certificatesExpireAt } from '@robustmq/broker-common/internal';
+import { certificatesExpireAt } from '@robustmq/broker-common/internal/net';
 import type { HttpResponse, Topic } from '@robustmq/core';
 import type { KnownQueue } from '../topology/catalog.ts';
 import { badRequest, type Call, type Endpoint, endpoint, ok } from './call.ts';

@@ -1,6 +1,5 @@
 /** Imports the users and permissions of a definitions file. An item that throws is reported as skipped. */
-import type { UserRow } from '@robustmq/broker-common';
-import { AccessStore, hasSamePassword } from '@robustmq/broker-common/internal';
+import { AccessStore, hasSamePassword, type UserRow } from '@robustmq/broker-common/internal/access';
 import { AmqpError } from '../errors.ts';
 import { Accounts, ADMIN_TAG } from './accounts.ts';
 import { badRequest, type Call } from './call.ts';

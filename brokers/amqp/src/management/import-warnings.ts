@@ -1,7 +1,8 @@
 /** Finds where the users of a definitions file may do more here than on RabbitMQ, or lose MQTT. */
 
-import { ANONYMOUS } from '@robustmq/broker-common';
-import { AmqpPermissions, Bridge } from '@robustmq/broker-common/internal';
+import { AmqpPermissions } from '@robustmq/broker-common/internal/access';
+import { Bridge } from '@robustmq/broker-common/internal/mqtt';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
 import { TOPIC_EXCHANGE } from '../bridge/names.ts';
 import { Accounts } from './accounts.ts';
 import type { Call } from './call.ts';

@@ -1,4 +1,5 @@
-import { TimeBudget, type UserPermissions } from '@robustmq/broker-common/internal';
+import type { UserPermissions } from '@robustmq/broker-common/internal/access';
+import { TimeBudget } from '@robustmq/broker-common/internal/net';
 import { isStorageError, RobustError } from '@robustmq/core';
 import { unappliedExchangeArguments, unappliedQueueArguments } from '../queue/unapplied.ts';
 import { hasAmqpOnlyUser } from '../topology/amqp-only-users.ts';

@@ -1,5 +1,6 @@
 /** A queue's totals and lengths under RabbitMQ's names, and their rates. */
-import { type BrokerContext, lagFrom, type QueueTotals, type Shard } from '@robustmq/core';
+import type { BrokerContext, QueueTotals, Shard } from '@robustmq/core';
+import { lagFrom } from '@robustmq/core/internal/broker';
 import type { KnownQueue } from '../topology/catalog.ts';
 import type { Json } from './json.ts';
 

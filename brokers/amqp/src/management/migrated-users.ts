@@ -1,4 +1,4 @@
-import { UserPermissions } from '@robustmq/broker-common/internal';
+import { UserPermissions } from '@robustmq/broker-common/internal/access';
 import { DEFAULT_HOST } from '../topology/catalog.ts';
 import type { Json } from './json.ts';
 

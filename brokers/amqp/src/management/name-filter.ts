@@ -1,4 +1,4 @@
-import { errorMessage, JobThread } from '@robustmq/core/internal';
+import { errorMessage, JobThread } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import type { Job, JobResult } from './name-filter-worker.ts';
 

@@ -1,6 +1,7 @@
-import { reachableNodes } from '@robustmq/broker-common/internal';
-import { type BrokerContext, type Listener, Pace } from '@robustmq/core';
-import { BYTES_CODEC, JSON_CODEC, Service } from '@robustmq/core/internal';
+import { reachableNodes } from '@robustmq/broker-common/internal/net';
+import type { BrokerContext, Listener } from '@robustmq/core';
+import { BYTES_CODEC, JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { ClientConnection } from '../services.ts';
 import { type ConnectionFilter, nodeNameOf, type RowKind, rowsOf, selectConnection } from './connection-rows.ts';
 import type { Json } from './json.ts';

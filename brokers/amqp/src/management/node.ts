@@ -1,6 +1,6 @@
 /** Cluster-wide endpoints: totals, nodes, feature flags. */
 
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { KnownQueue } from '../topology/catalog.ts';
 import { DELAYED_EXCHANGE } from '../topology/declarations.ts';
 import { ROUTINGS } from '../topology/entries.ts';

@@ -1,5 +1,5 @@
 import { isStorageError, RobustError } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 
 /** An import has left an earlier definition in effect. The request must fail, since tools look only at the status. */

@@ -3,7 +3,7 @@ import {
   type HostPermission,
   type PermissionsRow,
   type TopicPermission,
-} from '@robustmq/broker-common/internal';
+} from '@robustmq/broker-common/internal/access';
 import { permissionsIn, TranslatedPermissions } from '../stored/translated-permissions.ts';
 import { Accounts, type User } from './accounts.ts';
 import { badRequest, type Call } from './call.ts';

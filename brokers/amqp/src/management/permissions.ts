@@ -1,6 +1,6 @@
 /** Users' permissions in virtual hosts, and their topic permissions. */
-import { compilePermission, type HostPermission, type TopicPermission } from '@robustmq/broker-common/internal';
-import { errorMessage } from '@robustmq/core/internal';
+import { compilePermission, type HostPermission, type TopicPermission } from '@robustmq/broker-common/internal/access';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { Accounts } from './accounts.ts';
 import {
   badRequest,

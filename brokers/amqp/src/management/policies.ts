@@ -1,7 +1,5 @@
 /** The routes for policies and operator policies, and their form in queues, exchanges and definitions. */
-import { Access } from '@robustmq/broker-common';
-import type { TaggedResource } from '@robustmq/broker-common/internal';
-import { storedPrincipal } from '@robustmq/broker-common/internal';
+import { Access, storedPrincipal, type TaggedResource } from '@robustmq/broker-common/internal/access';
 import type { FieldTable } from '../model/message.ts';
 import { unappliedExchangeArguments, unappliedQueueArguments } from '../queue/unapplied.ts';
 import { importedAsPolicies } from '../stored/imported-policies.ts';

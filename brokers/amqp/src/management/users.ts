@@ -1,4 +1,4 @@
-import type { PasswordHash, UserChange } from '@robustmq/broker-common';
+import type { PasswordHash, UserChange } from '@robustmq/broker-common/internal/access';
 import { checkRoleAllows } from '../stored/translated-permissions.ts';
 import { Accounts, ADMIN_TAG, type User } from './accounts.ts';
 import {

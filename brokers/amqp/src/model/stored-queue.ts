@@ -2,7 +2,9 @@
  * The interface between the topology, which tracks which queues exist, and the queue implementations. No permissions
  * are checked here.
  */
-import type { Steps, StoredPrincipal } from '@robustmq/broker-common/internal';
+
+import type { StoredPrincipal } from '@robustmq/broker-common/internal/access';
+import type { Steps } from '@robustmq/broker-common/internal/net';
 import type { HeldMessage, QueueSource, RecordToWrite } from '@robustmq/core';
 import type { FieldTable, Message } from './message.ts';
 import type { PublishSink, Queue, QueueCounts, QueueDeclaration } from './port.ts';

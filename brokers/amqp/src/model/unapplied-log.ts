@@ -1,6 +1,6 @@
-import { LogLimit } from '@robustmq/broker-common';
+import { LogLimit } from '@robustmq/broker-common/internal/net';
 import type { BrokerContext, BrokerWarning } from '@robustmq/core';
-import { lruCache } from '@robustmq/core/internal';
+import { lruCache } from '@robustmq/core/internal/runtime';
 
 /** How long the node's status shows a name after its last use. */
 const SHOWN_MS = 3_600_000;

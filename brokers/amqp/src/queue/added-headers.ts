@@ -1,4 +1,4 @@
-import { unpooledCopy } from '@robustmq/core/internal';
+import { unpooledCopy } from '@robustmq/core/internal/runtime';
 import { type FieldTable, tableSizeInMemory } from '../model/message.ts';
 import { decodeTable, encodeTable } from '../v091/codec/field-table.ts';
 import type { Backing } from './backing.ts';

@@ -1,7 +1,9 @@
 /** The two dependencies of a queue's dispatcher: its message storage, and the node's shared services. */
-import type { Publisher, Queues } from '@robustmq/broker-common';
-import type { QueueCounters, TimeBudget } from '@robustmq/broker-common/internal';
-import type { BrokerContext, MemoryShare } from '@robustmq/core';
+import type { Publisher } from '@robustmq/broker-common/internal/log';
+import type { TimeBudget } from '@robustmq/broker-common/internal/net';
+import type { QueueCounters, Queues } from '@robustmq/broker-common/internal/queue';
+import type { BrokerContext } from '@robustmq/core';
+import type { MemoryShare } from '@robustmq/core/internal/runtime';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { TopologyCallbacks } from '../model/stored-queue.ts';

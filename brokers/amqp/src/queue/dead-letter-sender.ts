@@ -4,9 +4,9 @@
  * usable route are retried together. A waiting dead letter keeps only its offset in memory.
  */
 import { setMaxListeners } from 'node:events';
-import type { QueueCounters, Steps } from '@robustmq/broker-common/internal';
-import { sleep } from '@robustmq/core';
-import { Backoff, settlesWithin } from '@robustmq/core/internal';
+import type { Steps } from '@robustmq/broker-common/internal/net';
+import type { QueueCounters } from '@robustmq/broker-common/internal/queue';
+import { Backoff, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import type { Message } from '../model/message.ts';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';
 import { NULL_SINK } from './backing.ts';

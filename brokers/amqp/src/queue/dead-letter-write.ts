@@ -1,6 +1,8 @@
 /** One attempt to store a batch of a topic-backed queue's dead letters in their target queues. */
-import type { Forwarded } from '@robustmq/broker-common';
-import { type Steps, validateRecord } from '@robustmq/broker-common/internal';
+
+import type { Steps } from '@robustmq/broker-common/internal/net';
+import type { Forwarded } from '@robustmq/broker-common/internal/queue';
+import { validateRecord } from '@robustmq/broker-common/internal/state';
 import { RobustError, type Shard, StorageError } from '@robustmq/core';
 import type { PublishSink } from '../model/port.ts';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';

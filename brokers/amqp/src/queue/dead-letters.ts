@@ -1,5 +1,5 @@
 /** Dead-letter helpers shared by in-memory and topic-backed queues. */
-import type { Steps } from '@robustmq/broker-common/internal';
+import type { Steps } from '@robustmq/broker-common/internal/net';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';

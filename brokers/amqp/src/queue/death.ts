@@ -1,5 +1,5 @@
 /** Turns a message into a dead letter, with `x-death` and the related headers as RabbitMQ writes them. */
-import type { Steps } from '@robustmq/broker-common/internal';
+import type { Steps } from '@robustmq/broker-common/internal/net';
 import type { FieldTable, FieldValue, Message } from '../model/message.ts';
 import type { DeadLetterTarget, QueueIdentity, TopologyCallbacks } from '../model/stored-queue.ts';
 import { integerOf } from '../topology/fields.ts';

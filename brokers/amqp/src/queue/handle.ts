@@ -2,8 +2,9 @@
  * A node's handle to a queue. When the queue moves to another serving node, the handle follows it and reattaches its
  * consumers.
  */
-import { type RecordToWrite, RobustError, StorageError, sleep, type Topic } from '@robustmq/core';
-import { Backoff, type HandoverFollower } from '@robustmq/core/internal';
+import { type RecordToWrite, RobustError, StorageError, type Topic } from '@robustmq/core';
+import type { HandoverFollower } from '@robustmq/core/internal/cluster';
+import { Backoff, sleep } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, PublishSink, QueueCounts, Subscription } from '../model/port.ts';

@@ -1,6 +1,8 @@
-import { otherNodeIds, valueService } from '@robustmq/broker-common/internal';
+import { otherNodeIds } from '@robustmq/broker-common/internal/net';
+import { valueService } from '@robustmq/broker-common/internal/state';
 import type { BrokerContext } from '@robustmq/core';
-import { type Service, settlesWithin } from '@robustmq/core/internal';
+import type { Service } from '@robustmq/core/internal/cluster';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import type { QueueServices } from './backing.ts';
 import { topicOfQueue } from './topics.ts';

@@ -1,6 +1,7 @@
-import { otherNodeIds, valueService } from '@robustmq/broker-common/internal';
-import { Pace } from '@robustmq/core';
-import type { Service } from '@robustmq/core/internal';
+import { otherNodeIds } from '@robustmq/broker-common/internal/net';
+import { valueService } from '@robustmq/broker-common/internal/state';
+import type { Service } from '@robustmq/core/internal/cluster';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { QueueCounts } from '../model/port.ts';
 import type { QueueServices } from './backing.ts';
 import type { QueueHandle } from './handle.ts';

@@ -1,5 +1,7 @@
-import { deliveredRecordOf, type OnOmitted, omissionsIn } from '@robustmq/broker-common/internal';
-import { expiresAt, type RecordCursor, type RecordHeader, type Shard, type StoredRecord } from '@robustmq/core';
+import { deliveredRecordOf, type OnOmitted, omissionsIn } from '@robustmq/broker-common/internal/log';
+import type { RecordHeader, Shard, StoredRecord } from '@robustmq/core';
+import type { RecordCursor } from '@robustmq/core/internal/batch';
+import { expiresAt } from '@robustmq/core/internal/broker';
 import { type Message, tableSizeInMemory } from '../model/message.ts';
 import { toMessage } from '../record/record.ts';
 import { ITEM_OVERHEAD_BYTES, type Item } from './ready-list.ts';

@@ -1,4 +1,5 @@
-import { type BrokerContext, isStorageError, sleep, type Topic } from '@robustmq/core';
+import { type BrokerContext, isStorageError, type Topic } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import type { QueueSpec } from './spec.ts';
 import { claim, claimChanges, isClaimedBy } from './topic-claim.ts';
 

@@ -1,8 +1,10 @@
 /** Deletes the topic of a deleted queue once its records are no longer needed: with the queue if possible, or later. */
-import { Queues } from '@robustmq/broker-common';
-import { endOfTopic, LEFTOVER_ANNOTATION, unfinishedLettersOf } from '@robustmq/broker-common/internal';
-import { type BrokerContext, isStorageError, lagFrom, sleep, type Topic } from '@robustmq/core';
-import { Backoff, type DeleteOptions, holdOn, Semaphore, servicesOf, settlesWithin } from '@robustmq/core/internal';
+import { Queues, unfinishedLettersOf } from '@robustmq/broker-common/internal/queue';
+import { endOfTopic, LEFTOVER_ANNOTATION } from '@robustmq/broker-common/internal/topics';
+import { type BrokerContext, isStorageError, type Topic } from '@robustmq/core';
+import { lagFrom } from '@robustmq/core/internal/broker';
+import { Backoff, Semaphore, servicesOf, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
+import { type DeleteOptions, getTopicHold } from '@robustmq/core/internal/settings';
 import { firstOwed } from './trimming.ts';
 
 /** How long the deletion of a queue waits for the topic's shards and readers. Without an answer, the topic stays. */
@@ -98,7 +100,9 @@ export class LeftoverTopics {
 
   #leftover(id: string): Topic | undefined {
     const topic = this.#ctx.storage.topicById(id);
-    return topic?.annotations?.[LEFTOVER_ANNOTATION] !== undefined && holdOn(topic) === undefined ? topic : undefined;
+    return topic?.annotations?.[LEFTOVER_ANNOTATION] !== undefined && getTopicHold(topic) === undefined
+      ? topic
+      : undefined;
   }
 
   async #isNeeded(topic: Topic): Promise<boolean> {

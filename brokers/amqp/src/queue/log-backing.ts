@@ -2,10 +2,11 @@
  * The backing of a queue whose messages are stored in a topic. One loop reads for all its ready lists; `ProgressWriter`
  * stores the outcomes.
  */
-import { DEFAULT_MAX_DELIVERIES, deadLetterTopicOf } from '@robustmq/broker-common';
-import type { QueueCounters } from '@robustmq/broker-common/internal';
-import { Pace, type Shard, sleep, type Topic } from '@robustmq/core';
-import { Backoff, endWhenOpened, hasOtherStores, offsetsIfOpen, readWithDeadline } from '@robustmq/core/internal';
+import { DEFAULT_MAX_DELIVERIES, deadLetterTopicOf, type QueueCounters } from '@robustmq/broker-common/internal/queue';
+import type { Shard, Topic } from '@robustmq/core';
+import { hasOtherStores, readWithDeadline } from '@robustmq/core/internal/cluster';
+import { Backoff, Pace, sleep } from '@robustmq/core/internal/runtime';
+import { endWhenOpened, offsetsIfOpen } from '@robustmq/core/internal/shard';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { Backing, QueueServices } from './backing.ts';

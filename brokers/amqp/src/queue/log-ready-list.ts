@@ -7,9 +7,11 @@
  * Offsets cannot be used to count messages, since transaction markers and aborted records have offsets too. The count
  * of a long list is stored with its progress. Only one reading method may run at a time.
  */
-import { type QueueAdvance, type QueueChange, recordsAt } from '@robustmq/broker-common';
-import type { BacklogCount } from '@robustmq/broker-common/internal';
-import type { BatchHeader, Clock, MemoryShare, Shard, ShardOffsets, UnreadRange } from '@robustmq/core';
+
+import { recordsAt } from '@robustmq/broker-common/internal/log';
+import type { BacklogCount, QueueAdvance, QueueChange } from '@robustmq/broker-common/internal/queue';
+import type { BatchHeader, Clock, Shard, ShardOffsets, UnreadRange } from '@robustmq/core';
+import type { MemoryShare } from '@robustmq/core/internal/runtime';
 import type { Message } from '../model/message.ts';
 import { copyOf } from '../record/record.ts';
 import type { QueueServices } from './backing.ts';

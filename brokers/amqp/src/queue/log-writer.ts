@@ -1,5 +1,5 @@
-import { sizeOf } from '@robustmq/broker-common';
-import { waitForTopic } from '@robustmq/broker-common/internal';
+import { sizeOf } from '@robustmq/broker-common/internal/state';
+import { waitForTopic } from '@robustmq/broker-common/internal/topics';
 import { isStorageError, type RecordHeader, type RecordToWrite, type Shard, type Topic } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';

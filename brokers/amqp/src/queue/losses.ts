@@ -1,4 +1,4 @@
-import { LogLimit } from '@robustmq/broker-common';
+import { LogLimit } from '@robustmq/broker-common/internal/net';
 import type { BrokerContext, Counter, Logger } from '@robustmq/core';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import type { DeathReason } from './death.ts';

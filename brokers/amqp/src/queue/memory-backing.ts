@@ -1,5 +1,7 @@
-import { newQueueCounters, type QueueCounters, type Steps } from '@robustmq/broker-common/internal';
-import { Pace, type Timer } from '@robustmq/core';
+import type { Steps } from '@robustmq/broker-common/internal/net';
+import { newQueueCounters, type QueueCounters } from '@robustmq/broker-common/internal/queue';
+import type { Timer } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import { detached } from '../record/detached.ts';

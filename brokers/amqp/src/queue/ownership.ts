@@ -1,5 +1,5 @@
 import type { Clock, Shard } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 
 /** How long to wait for Meta to confirm ownership. This is longer than Meta takes on a busy node. */
 const CONFIRM_TIMEOUT_MS = 2000;

@@ -3,10 +3,15 @@
  * topic. Writes of progress run one at a time and lag behind deliveries, so messages acknowledged just before a crash
  * are delivered again. They continue while a batch of dead letters waits for its store.
  */
-import type { DispatchedQueue, QueueAdvance } from '@robustmq/broker-common';
-import { newQueueCounters, type QueueCounters } from '@robustmq/broker-common/internal';
-import { sleep, type Timer } from '@robustmq/core';
-import { ACCEPTED_APPEND_TIMEOUT_MS, settlesWithin } from '@robustmq/core/internal';
+import {
+  type DispatchedQueue,
+  newQueueCounters,
+  type QueueAdvance,
+  type QueueCounters,
+} from '@robustmq/broker-common/internal/queue';
+import type { Timer } from '@robustmq/core';
+import { ACCEPTED_APPEND_TIMEOUT_MS } from '@robustmq/core/internal/broker';
+import { settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import type { QueueServices } from './backing.ts';
 import { DeadLetterSender } from './dead-letter-sender.ts';
 import { queueMovedError } from './dispatcher.ts';

@@ -1,16 +1,16 @@
-import { openBatch, recordOf } from '@robustmq/broker-common';
-import { priorityShardOf } from '@robustmq/broker-common/internal';
+import { openBatch, recordOf } from '@robustmq/broker-common/internal/log';
+import { priorityShardOf } from '@robustmq/broker-common/internal/topics';
 import {
   type AppendCapacity,
   type AppendGuard,
   type AppendResult,
-  checkShape,
   isStorageError,
-  Pace,
   readHeader,
   type Shard,
   StorageError,
 } from '@robustmq/core';
+import { checkShape } from '@robustmq/core/internal/batch';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { QueueCounts } from '../model/port.ts';
 import type { QueueServices } from './backing.ts';
 import { NEVER, refusesWhenFull } from './rules.ts';

@@ -1,6 +1,6 @@
-import { batchesIn, openBatch } from '@robustmq/broker-common';
-import { readSkippingTrimmed } from '@robustmq/broker-common/internal';
-import type { RecordCursor, Shard } from '@robustmq/core';
+import { batchesIn, openBatch, readSkippingTrimmed } from '@robustmq/broker-common/internal/log';
+import type { Shard } from '@robustmq/core';
+import type { RecordCursor } from '@robustmq/core/internal/batch';
 
 /**
  * Does one read starting at `from` and passes each record to `visit` until it returns false. A range removed by

@@ -4,10 +4,9 @@
  * session: its unacknowledged messages are redelivered, and its consumers reattach in a new session.
  */
 
-import { sizeOf } from '@robustmq/broker-common';
-import { valueService } from '@robustmq/broker-common/internal';
+import { sizeOf, valueService } from '@robustmq/broker-common/internal/state';
 import type { Nodes, RecordToWrite } from '@robustmq/core';
-import type { Service } from '@robustmq/core/internal';
+import type { Service } from '@robustmq/core/internal/cluster';
 import { AmqpError, type ReplyName } from '../errors.ts';
 
 /** How long a `listen` waits for events, and how long a session survives without a `listen`. */

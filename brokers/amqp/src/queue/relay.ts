@@ -1,6 +1,6 @@
 /** One session with a queue that another node serves. See relay-protocol.ts. */
 
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, Delivery, PublishSink, QueueCounts, Subscription } from '../model/port.ts';

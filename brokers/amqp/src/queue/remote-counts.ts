@@ -2,9 +2,9 @@
  * Fetches the counts of a queue that another node serves. This bypasses the relay, where the request would queue behind
  * published messages that are themselves waiting for these counts.
  */
-import { VALUE_CODEC } from '@robustmq/broker-common/internal';
+import { VALUE_CODEC } from '@robustmq/broker-common/internal/state';
 import { StorageError } from '@robustmq/core';
-import { Service, TEXT_CODEC } from '@robustmq/core/internal';
+import { Service, TEXT_CODEC } from '@robustmq/core/internal/cluster';
 import type { QueueCounts } from '../model/port.ts';
 import type { QueueServices } from './backing.ts';
 import type { ServedQueue } from './served.ts';

@@ -1,5 +1,5 @@
-import type { Steps } from '@robustmq/broker-common/internal';
-import { settlesWithin } from '@robustmq/core/internal';
+import type { Steps } from '@robustmq/broker-common/internal/net';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { Message } from '../model/message.ts';
 import type { PublishSink, QueueCounts } from '../model/port.ts';
 import type { Backing, QueueServices } from './backing.ts';

@@ -1,7 +1,7 @@
 /** Reports the AMQP queues and streams of this node to operators. */
-import { mergeByAge, peekShards, type QueueContents, QueueLookup } from '@robustmq/broker-common/internal';
+import { mergeByAge, peekShards, type QueueContents, QueueLookup } from '@robustmq/broker-common/internal/queue';
 import type { QueueKey, QueueReport, QueueSource, ReadyMessage, Topic, UnreadRange } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import { toRecord } from '../record/record.ts';
 import { isReplyQueue } from '../topology/reply-names.ts';

@@ -1,14 +1,10 @@
-import { Publisher, Queues } from '@robustmq/broker-common';
-import {
-  CREATED_FOR_ANNOTATION,
-  FOLLOWS_ANNOTATION,
-  holdsEarlyDeadLetters,
-  isReservedTopic,
-  retryUntil,
-  TimeBudget,
-} from '@robustmq/broker-common/internal';
+import { Publisher } from '@robustmq/broker-common/internal/log';
+import { TimeBudget } from '@robustmq/broker-common/internal/net';
+import { holdsEarlyDeadLetters, Queues } from '@robustmq/broker-common/internal/queue';
+import { retryUntil } from '@robustmq/broker-common/internal/runtime';
+import { CREATED_FOR_ANNOTATION, FOLLOWS_ANNOTATION, isReservedTopic } from '@robustmq/broker-common/internal/topics';
 import { type BrokerContext, isStorageError, type QueueSource } from '@robustmq/core';
-import { openShare } from '@robustmq/core/internal';
+import { openShare } from '@robustmq/core/internal/runtime';
 import type { QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore, StoredQueue, TopologyCallbacks } from '../model/stored-queue.ts';
 import { UnappliedLog } from '../model/unapplied-log.ts';

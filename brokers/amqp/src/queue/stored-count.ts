@@ -1,4 +1,5 @@
-import { type BacklogCount, readHeaderAt } from '@robustmq/broker-common/internal';
+import { readHeaderAt } from '@robustmq/broker-common/internal/log';
+import type { BacklogCount } from '@robustmq/broker-common/internal/queue';
 import type { Shard, ShardOffsets } from '@robustmq/core';
 
 /** Compaction removes messages unnoticed, so a count of such a topic is not kept. */

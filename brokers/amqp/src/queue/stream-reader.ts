@@ -1,7 +1,8 @@
 import { setMaxListeners } from 'node:events';
-import { deliveredRecordOf, omissionsIn, type QueueCounters } from '@robustmq/broker-common/internal';
-import { Pace, type Shard, type StoredRecord, sleep } from '@robustmq/core';
-import { Condition, Semaphore } from '@robustmq/core/internal';
+import { deliveredRecordOf, omissionsIn } from '@robustmq/broker-common/internal/log';
+import type { QueueCounters } from '@robustmq/broker-common/internal/queue';
+import type { Shard, StoredRecord } from '@robustmq/core';
+import { Condition, Pace, Semaphore, sleep } from '@robustmq/core/internal/runtime';
 import type { Message } from '../model/message.ts';
 import type { Consumer } from '../model/port.ts';
 import { toMessage } from '../record/record.ts';

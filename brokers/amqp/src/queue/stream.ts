@@ -1,13 +1,10 @@
 /** `x-queue-type: stream`: each consumer reads the log independently on its own node, and reading removes nothing. */
-import {
-  countHidden,
-  findHidden,
-  type HiddenOffsets,
-  newQueueCounters,
-  type QueueCounters,
-} from '@robustmq/broker-common/internal';
-import { lagFrom, type Shard, type ShardOffsets, type Topic } from '@robustmq/core';
-import { restoredEndsOf, settlesWithin } from '@robustmq/core/internal';
+import { countHidden, findHidden, type HiddenOffsets } from '@robustmq/broker-common/internal/log';
+import { newQueueCounters, type QueueCounters } from '@robustmq/broker-common/internal/queue';
+import type { Shard, ShardOffsets, Topic } from '@robustmq/core';
+import { lagFrom } from '@robustmq/core/internal/broker';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
+import { restoredEndsOf } from '@robustmq/core/internal/topics';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, PublishSink, QueueCounts, Subscription } from '../model/port.ts';

@@ -1,4 +1,4 @@
-import type { Steps } from '@robustmq/broker-common/internal';
+import type { Steps } from '@robustmq/broker-common/internal/net';
 import type { AppendCapacity } from '@robustmq/core';
 import type { QueueCounts } from '../model/port.ts';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';

@@ -3,28 +3,26 @@
  * a guard, which enforces the queue's limits on all writers. The settings of a topic that is in use are not changed.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { holdsEarlyDeadLetters, LEAVES_QUEUE_ANNOTATION } from '@robustmq/broker-common/internal/queue';
 import {
   CREATED_FOR_ANNOTATION,
   configurationOf,
   DELETED_QUEUE,
   DERIVED_PREFIX,
   FOLLOWS_ANNOTATION,
-  holdsEarlyDeadLetters,
   isSharedByName,
-  LEAVES_QUEUE_ANNOTATION,
   MAX_PRIORITY_ANNOTATION,
   SHARED_TOPIC,
   TEMPORARY_ANNOTATION,
-} from '@robustmq/broker-common/internal';
+} from '@robustmq/broker-common/internal/topics';
+import type { Shard, StorageAdapter, Topic, TopicOverrides, TopicSettings } from '@robustmq/core';
+import { lagFrom } from '@robustmq/core/internal/broker';
 import {
-  lagFrom,
-  type Shard,
-  type StorageAdapter,
-  type Topic,
-  type TopicOverrides,
-  type TopicSettings,
-} from '@robustmq/core';
-import { DURABLE_ANNOTATION, holdAnnotations, holdOn, QUEUE_NAME_ANNOTATION } from '@robustmq/core/internal';
+  DURABLE_ANNOTATION,
+  getTopicHold,
+  holdAnnotations,
+  QUEUE_NAME_ANNOTATION,
+} from '@robustmq/core/internal/settings';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import { retentionForClaim, retentionToRestore, SUSPENSION_ANNOTATION } from '../stored/replaced-settings.ts';
 import { NEVER, type QueueRules, refusesWhenFull } from './rules.ts';
@@ -60,7 +58,7 @@ export function isCreatedFor(topic: Topic, { id }: QueueIdentity): boolean {
 
 /** If the topic was restored from an archive and still waits for its queue: the offsets at which that queue starts. */
 export function restoredStarts(topic: Topic): readonly number[] | undefined {
-  const hold = holdOn(topic);
+  const hold = getTopicHold(topic);
   return hold?.isRestored ? (hold.from ?? []) : undefined;
 }
 
@@ -108,7 +106,7 @@ export function claimOf(
 }
 
 export function isClaimedBy(topic: Topic, { id }: QueueIdentity): boolean {
-  return holdOn(topic)?.id === id;
+  return getTopicHold(topic)?.id === id;
 }
 
 /**
@@ -117,7 +115,7 @@ export function isClaimedBy(topic: Topic, { id }: QueueIdentity): boolean {
  */
 export function claimChanges(topic: Topic, spec: QueueSpec): TopicOverrides | undefined {
   const { identity, rules } = spec;
-  const hold = holdOn(topic);
+  const hold = getTopicHold(topic);
   if (hold?.id !== identity.id) return undefined;
   const isUnmarked = isTemporary(spec) && isCreatedFor(topic, identity) && !topic.annotations?.[TEMPORARY_ANNOTATION];
   const missing = {
@@ -181,7 +179,7 @@ export async function release(
 
 /** Lets a topic outlive the queue that it was created for. */
 export async function disown(storage: StorageAdapter, topic: Topic, more: Annotations): Promise<void> {
-  const needed = holdOn(topic)?.retention ?? UNLIMITED;
+  const needed = getTopicHold(topic)?.retention ?? UNLIMITED;
   const isSetByQueue = LIMITS.every((limit) => topic.settings.retention[limit] === needed[limit]);
   const retention = isSetByQueue ? { ms: null, bytes: null } : {};
   await removeClaim(storage, topic, retention, { ...more, [CREATED_FOR_ANNOTATION]: DELETED_QUEUE });
@@ -190,7 +188,7 @@ export async function disown(storage: StorageAdapter, topic: Topic, more: Annota
 /** Prepares an earlier queue's topic for a new queue, which may have other arguments. Returns any other unchanged. */
 export async function reuse(storage: StorageAdapter, topic: Topic, rules: QueueRules): Promise<Topic> {
   const creator = topic.annotations?.[CREATED_FOR_ANNOTATION];
-  if ((creator !== DELETED_QUEUE && creator !== SHARED_TOPIC) || holdOn(topic) !== undefined) return topic;
+  if ((creator !== DELETED_QUEUE && creator !== SHARED_TOPIC) || getTopicHold(topic) !== undefined) return topic;
   const shards = rules.type === 'stream' ? storage.shards(topic) : [];
   const ends = await Promise.all(shards.map(async (shard) => (await shard.offsets()).committed));
   const annotations = Object.fromEntries(ends.flatMap((end, at) => (end > 0 ? [[streamStartKey(at), `${end}`]] : [])));
@@ -208,7 +206,7 @@ function streamStartKey(shard: number): string {
 
 /** The id of this broker's queue that claims the topic, unless the topic was created for that queue. */
 export function claimantOf(topic: Topic, broker: string): string | undefined {
-  return topic.annotations?.[BROKER_ANNOTATION] === broker ? holdOn(topic)?.id : undefined;
+  return topic.annotations?.[BROKER_ANNOTATION] === broker ? getTopicHold(topic)?.id : undefined;
 }
 
 /**
@@ -216,7 +214,7 @@ export function claimantOf(topic: Topic, broker: string): string | undefined {
  * topic.
  */
 export async function releaseAbandoned(storage: StorageAdapter, topic: Topic, queueId: string): Promise<void> {
-  const hold = holdOn(topic);
+  const hold = getTopicHold(topic);
   if (hold?.id !== queueId) return;
   await removeClaim(storage, topic, retentionToRestore(topic, queueId, hold.retention ?? UNLIMITED));
 }
@@ -254,7 +252,7 @@ export async function moveHold(
   { identity, rules }: QueueSpec,
   floors: readonly number[],
 ): Promise<void> {
-  const hold = holdOn(topic);
+  const hold = getTopicHold(topic);
   if (hold?.id !== identity.id || !removesEarly(topic.settings, rules)) return;
   if (floors.every((floor, shard) => floor === (hold.from?.[shard] ?? 0))) return;
   await storage.alterTopic(topic.name, { annotations: holdAnnotations({ ...hold, keeps: ARCHIVED, from: floors }) });

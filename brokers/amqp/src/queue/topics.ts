@@ -1,38 +1,35 @@
 /** Names, creates and deletes the topic of a topic-backed queue. */
 
 import { createHash } from 'node:crypto';
-import type { DispatchedQueue } from '@robustmq/broker-common';
+import {
+  type DispatchedQueue,
+  holdsEarlyDeadLetters,
+  LEAVES_QUEUE_ANNOTATION,
+} from '@robustmq/broker-common/internal/queue';
 import {
   CREATED_FOR_ANNOTATION,
   configurationOf,
   createTopicFor,
   DELETED_QUEUE,
   DERIVED_PREFIX,
-  holdsEarlyDeadLetters,
   intakeRefusal,
-  LEAVES_QUEUE_ANNOTATION,
   LEFTOVER_ANNOTATION,
   MAX_SEPARATE_NAME_LENGTH,
   returnsToQueue,
   SHARED_TOPIC,
   TEMPORARY_ANNOTATION,
-} from '@robustmq/broker-common/internal';
+} from '@robustmq/broker-common/internal/topics';
 import {
   isStorageError,
-  messageWithHint,
   type RecordToWrite,
   type Shard,
   type StorageAdapter,
   type Topic,
   type TopicOverrides,
 } from '@robustmq/core';
-import {
-  holdOn,
-  isShardLimitError,
-  mirrorRefusal,
-  QUEUE_NAME_ANNOTATION,
-  SEPARATE_QUEUE_PREFIX,
-} from '@robustmq/core/internal';
+import { messageWithHint } from '@robustmq/core/internal/runtime';
+import { getTopicHold, QUEUE_NAME_ANNOTATION, SEPARATE_QUEUE_PREFIX } from '@robustmq/core/internal/settings';
+import { isShardLimitError, mirrorRefusal } from '@robustmq/core/internal/topics';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { QueueIdentity } from '../model/stored-queue.ts';
@@ -156,7 +153,7 @@ export async function destroyTopic(shared: QueueServices, identity: QueueIdentit
 }
 
 export function leavesQueueName(topic: Topic | undefined): boolean {
-  return topic?.annotations?.[LEAVES_QUEUE_ANNOTATION] !== undefined && holdOn(topic) === undefined;
+  return topic?.annotations?.[LEAVES_QUEUE_ANNOTATION] !== undefined && getTopicHold(topic) === undefined;
 }
 
 async function leaveTopic({ storage, leftovers }: QueueServices, topic: Topic, identity: QueueIdentity): Promise<void> {

@@ -1,7 +1,9 @@
 /** Removes the messages that a queue has finished from its topic, as far as the topic's other readers allow. */
-import { CREATED_FOR_ANNOTATION, SHARED_TOPIC, shouldBeShared } from '@robustmq/broker-common/internal';
+import { CREATED_FOR_ANNOTATION, SHARED_TOPIC, shouldBeShared } from '@robustmq/broker-common/internal/topics';
 import type { Shard, StorageAdapter, Topic } from '@robustmq/core';
-import { Holds, isRetentionWritten, Readers, servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { Holds, isRetentionWritten } from '@robustmq/core/internal/settings';
+import { Readers } from '@robustmq/core/internal/shard';
 import { resetsOf } from '../stored/replaced-settings.ts';
 import type { QueueSpec } from './spec.ts';
 import { isCreatedFor, moveHold } from './topic-claim.ts';

@@ -1,4 +1,4 @@
-import { unpooledCopy } from '@robustmq/core/internal';
+import { unpooledCopy } from '@robustmq/core/internal/runtime';
 import type { Message } from '../model/message.ts';
 import { copyOf } from './record.ts';
 

@@ -1,7 +1,8 @@
 /** Converts a message to a record and back. docs/reference/protocols/records.md is the specification. */
-import type { OnOmitted } from '@robustmq/broker-common/internal';
-import { EXPIRY_HEADERS, type RecordHeader, type RecordToWrite } from '@robustmq/core';
-import { unpooledCopy } from '@robustmq/core/internal';
+import type { OnOmitted } from '@robustmq/broker-common/internal/log';
+import type { RecordHeader, RecordToWrite } from '@robustmq/core';
+import { EXPIRY_HEADERS } from '@robustmq/core/internal/broker';
+import { unpooledCopy } from '@robustmq/core/internal/runtime';
 import { MAX_CC_KEYS, MAX_STORED_VALUES } from '../limits.ts';
 import { type FieldValue, type Message, NO_FIELDS, type Properties } from '../model/message.ts';
 import { decodeTable, encodeTable } from '../v091/codec/field-table.ts';

@@ -1,4 +1,5 @@
-import { isStorageError, Pace } from '@robustmq/core';
+import { isStorageError } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { QueueServices } from '../queue/backing.ts';
 import { claimantOf, releaseAbandoned } from '../queue/topic-claim.ts';
 

@@ -2,7 +2,7 @@
  * The access rules to which a RabbitMQ permission was translated. Access rules support only names and prefixes.
  * Such a rule matches no name that the pattern does not match, and none in another vhost.
  */
-import { DERIVED_PREFIX } from '@robustmq/broker-common/internal';
+import { DERIVED_PREFIX } from '@robustmq/broker-common/internal/topics';
 import type { AccessRule, RuleOperation } from '@robustmq/core';
 import { matchesEverything, type Patterns, RIGHTS, type Right } from '../management/rights.ts';
 import type { QueueStore } from '../model/stored-queue.ts';

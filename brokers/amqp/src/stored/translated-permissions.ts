@@ -2,8 +2,7 @@
  * Commit a633bc55 translates each permission to access rules. Such rules keep their meaning until the permission is set
  * again or deleted.
  */
-import type { Access } from '@robustmq/broker-common';
-import type { HostPermission, PermissionsRow, TopicPermission } from '@robustmq/broker-common/internal';
+import type { Access, HostPermission, PermissionsRow, TopicPermission } from '@robustmq/broker-common/internal/access';
 import type { AccessRule, Role } from '@robustmq/core';
 import { type Account, type Accounts, ADMIN_TAG, type User } from '../management/accounts.ts';
 import { badRequest, type Call } from '../management/call.ts';

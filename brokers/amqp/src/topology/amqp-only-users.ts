@@ -1,7 +1,8 @@
-import { ANONYMOUS } from '@robustmq/broker-common';
-import type { Steps, UserPermissions } from '@robustmq/broker-common/internal';
+import type { UserPermissions } from '@robustmq/broker-common/internal/access';
+import type { Steps } from '@robustmq/broker-common/internal/net';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
 import type { BrokerContext, Resource } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+import { wouldAllow } from '@robustmq/core/internal/broker';
 import { DEFAULT_HOST } from './catalog.ts';
 
 /** Whether a permission in `/` lets one of the users read or write the queue, while no role or rule does. */

@@ -1,4 +1,4 @@
-import type { AmqpResource } from '@robustmq/broker-common/internal';
+import type { AmqpResource } from '@robustmq/broker-common/internal/access';
 import type { FieldTable } from '../model/message.ts';
 import type { QueueIdentity, QueueStore, StoredQueue } from '../model/stored-queue.ts';
 import {

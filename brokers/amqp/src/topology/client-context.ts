@@ -3,9 +3,9 @@ import {
   type AmqpResource,
   type AmqpTarget,
   type TaggedResource,
-} from '@robustmq/broker-common/internal';
+} from '@robustmq/broker-common/internal/access';
 import type { BrokerContext, Operation, Principal, Resource } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+import { wouldAllow } from '@robustmq/core/internal/broker';
 import { AmqpError } from '../errors.ts';
 import type { KnownExchange, KnownHost } from './catalog.ts';
 import { describeResource, type Kind, vhostDeletedError } from './refusals.ts';

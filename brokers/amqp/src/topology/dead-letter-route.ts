@@ -1,5 +1,6 @@
-import { ANONYMOUS } from '@robustmq/broker-common';
-import { type AmqpAuthor, Grants, type Steps } from '@robustmq/broker-common/internal';
+import { type AmqpAuthor, Grants } from '@robustmq/broker-common/internal/access';
+import type { Steps } from '@robustmq/broker-common/internal/net';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
 import type { BrokerContext } from '@robustmq/core';
 import type { FieldTable, Message } from '../model/message.ts';
 import type { DeadLetterTarget, QueueIdentity } from '../model/stored-queue.ts';

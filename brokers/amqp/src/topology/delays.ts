@@ -1,16 +1,16 @@
-import type { Publish } from '@robustmq/broker-common';
-import { type AmqpAuthor, AmqpPermissions } from '@robustmq/broker-common/internal';
+import { type AmqpAuthor, AmqpPermissions } from '@robustmq/broker-common/internal/access';
+import type { Publish } from '@robustmq/broker-common/internal/state';
 import {
   type BrokerContext,
   type Counter,
   type DelayedDelivery,
   type DelayedMessage,
   isStorageError,
-  type MemoryShare,
   type Principal,
   type Timer,
 } from '@robustmq/core';
-import { openShare, wouldAllow } from '@robustmq/core/internal';
+import { wouldAllow } from '@robustmq/core/internal/broker';
+import { type MemoryShare, openShare } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';

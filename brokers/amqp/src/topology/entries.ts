@@ -1,6 +1,6 @@
 /** Topology entries as plain values, the form in which they are stored in Meta and sent between nodes. */
 import { createHash } from 'node:crypto';
-import type { StoredPrincipal } from '@robustmq/broker-common/internal';
+import type { StoredPrincipal } from '@robustmq/broker-common/internal/access';
 import type { FieldTable } from '../model/message.ts';
 import type { TopicChoice } from '../model/stored-queue.ts';
 import type { TtlHistory } from '../model/ttl-history.ts';

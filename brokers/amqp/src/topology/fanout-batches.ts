@@ -1,4 +1,4 @@
-import { Condition } from '@robustmq/core/internal';
+import { Condition } from '@robustmq/core/internal/runtime';
 
 /** Limits of one batch. They bound its memory, and how long its first message waits for the others. */
 const MAX_MESSAGES = 32;

@@ -1,5 +1,5 @@
 /** Helpers to store, compare and display field tables. */
-import { unpooledCopy } from '@robustmq/core/internal';
+import { unpooledCopy } from '@robustmq/core/internal/runtime';
 import { type FieldTable, type FieldValue, NO_FIELDS } from '../model/message.ts';
 
 /** A table as lossless JSON, sorted by name. */

@@ -1,5 +1,6 @@
 import type { Clock } from '@robustmq/core';
-import { Condition, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
+import { STORE_WAITS } from '@robustmq/core/internal/broker';
+import { Condition, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { PublishSink } from '../model/port.ts';
 
 /** Limit on the in-flight copies of messages that go to several queues. */

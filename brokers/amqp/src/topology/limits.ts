@@ -1,5 +1,5 @@
 /** Enforces the limits of virtual hosts and users, with RabbitMQ's error texts. */
-import { Access, type UserRow } from '@robustmq/broker-common';
+import { Access, type UserRow } from '@robustmq/broker-common/internal/access';
 import type { BrokerContext, BrokerWarning, Counter } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Admission } from '../model/port.ts';

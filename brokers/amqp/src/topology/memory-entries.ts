@@ -1,4 +1,5 @@
-import { type Clock, type Random, sleep } from '@robustmq/core';
+import type { Clock, Random } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import type { Catalog } from './catalog.ts';
 import type { Entry } from './entries.ts';
 import type { EntryUpdate, PeerRequests, Peers } from './peers.ts';

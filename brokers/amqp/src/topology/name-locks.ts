@@ -1,5 +1,5 @@
-import { type BrokerContext, sleep } from '@robustmq/core';
-import { Backoff, KeyedLock } from '@robustmq/core/internal';
+import type { BrokerContext } from '@robustmq/core';
+import { Backoff, KeyedLock, sleep } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import type { Peers } from './peers.ts';
 

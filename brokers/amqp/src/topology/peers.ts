@@ -1,6 +1,7 @@
-import { otherNodeIds, valueService } from '@robustmq/broker-common/internal';
+import { otherNodeIds } from '@robustmq/broker-common/internal/net';
+import { valueService } from '@robustmq/broker-common/internal/state';
 import type { BrokerContext, Nodes } from '@robustmq/core';
-import type { Service } from '@robustmq/core/internal';
+import type { Service } from '@robustmq/core/internal/cluster';
 import type { Entry } from './entries.ts';
 
 /**

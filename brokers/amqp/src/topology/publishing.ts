@@ -1,6 +1,7 @@
-import { hasSchema } from '@robustmq/broker-common';
-import { type Steps, TimeBudget } from '@robustmq/broker-common/internal';
-import { isStorageError, SchemaMismatch } from '@robustmq/core';
+import { type Steps, TimeBudget } from '@robustmq/broker-common/internal/net';
+import { hasSchema } from '@robustmq/broker-common/internal/schemas';
+import { isStorageError } from '@robustmq/core';
+import { SchemaMismatch } from '@robustmq/core/internal/broker';
 import { AmqpError } from '../errors.ts';
 import { MAX_CC_KEYS, MAX_HEADERS, STEPS_PER_YIELD } from '../limits.ts';
 import { type Message, NO_FIELDS, sizeInMemory } from '../model/message.ts';

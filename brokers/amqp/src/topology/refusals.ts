@@ -1,6 +1,6 @@
 /** Topology errors. They use RabbitMQ's texts, because clients and their users match on them. */
 
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 
 export type Kind = 'exchange' | 'queue';

@@ -5,12 +5,12 @@ import {
   AmqpPermissions,
   type AmqpResource,
   type AmqpTarget,
-  DERIVED_PREFIX,
   Grants,
   storedPrincipal,
-} from '@robustmq/broker-common/internal';
+} from '@robustmq/broker-common/internal/access';
+import { DERIVED_PREFIX } from '@robustmq/broker-common/internal/topics';
 import type { BrokerContext, Operation, Principal, Resource } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+import { wouldAllow } from '@robustmq/core/internal/broker';
 import type { QueueDeclaration } from '../model/port.ts';
 import type { QueueStore } from '../model/stored-queue.ts';
 import { DEFAULT_HOST } from './catalog.ts';

@@ -1,4 +1,4 @@
-import type { Steps } from '@robustmq/broker-common/internal';
+import type { Steps } from '@robustmq/broker-common/internal/net';
 import type { BrokerContext, Resource } from '@robustmq/core';
 import type { AmqpError } from '../errors.ts';
 import { STEPS_PER_YIELD } from '../limits.ts';

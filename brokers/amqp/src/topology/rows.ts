@@ -1,15 +1,6 @@
-import {
-  type BrokerContext,
-  type FollowedRows,
-  META_LIMITS,
-  type Meta,
-  type MetaGuard,
-  Pace,
-  RetryingMeta,
-  rowCodec,
-  StorageError,
-} from '@robustmq/core';
-import { HeadRow, settlesWithin } from '@robustmq/core/internal';
+import { type BrokerContext, type Meta, type MetaGuard, StorageError } from '@robustmq/core';
+import { type FollowedRows, HeadRow, META_LIMITS, RetryingMeta, rowCodec } from '@robustmq/core/internal/meta';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import { CONSISTENT_HASH, type Entry, type TtlHistoryEntry } from './entries.ts';
 
 export interface Change {

@@ -1,5 +1,6 @@
-import { ANONYMOUS } from '@robustmq/broker-common';
-import { Pace, type Principal } from '@robustmq/core';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
+import type { Principal } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import { type Message, NO_FIELDS } from '../model/message.ts';
 import type {

@@ -1,6 +1,7 @@
-import { Access } from '@robustmq/broker-common';
-import { holdsEarlyDeadLetters, mayReadAndWrite } from '@robustmq/broker-common/internal';
-import { wouldAllow } from '@robustmq/core/internal';
+import { Access } from '@robustmq/broker-common/internal/access';
+import { holdsEarlyDeadLetters } from '@robustmq/broker-common/internal/queue';
+import { mayReadAndWrite } from '@robustmq/broker-common/internal/topics';
+import { wouldAllow } from '@robustmq/core/internal/broker';
 import type { TopicChoice } from '../model/stored-queue.ts';
 import { restoredStarts } from '../queue/topic-claim.ts';
 import { separateTopicNameOf } from '../queue/topics.ts';

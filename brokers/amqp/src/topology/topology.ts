@@ -1,6 +1,7 @@
-import type { StoredPrincipal } from '@robustmq/broker-common/internal';
-import { type BrokerContext, type Meta, Pace, type Topic } from '@robustmq/core';
-import { holdOn, Loop, tableSettingsOf } from '@robustmq/core/internal';
+import type { StoredPrincipal } from '@robustmq/broker-common/internal/access';
+import type { BrokerContext, Meta, Topic } from '@robustmq/core';
+import { Loop, Pace } from '@robustmq/core/internal/runtime';
+import { getTopicHold, tableSettingsOf } from '@robustmq/core/internal/settings';
 import type { FieldTable } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore, TopicChoice } from '../model/stored-queue.ts';
@@ -491,7 +492,7 @@ export class Topology {
   /** Whether a restore has brought back a deleted queue, and the messages of the next one with that name. */
   #wasReplaced(queue: QueueEntry): boolean {
     const topic = this.#topicOf(queue);
-    return topic !== undefined && holdOn(topic)?.replaces === queue.id;
+    return topic !== undefined && getTopicHold(topic)?.replaces === queue.id;
   }
 
   #topicOf({ vhost, name, separateTopic }: QueueEntry | QueueIdentity): Topic | undefined {

@@ -1,4 +1,4 @@
-import { KeyedLock } from '@robustmq/core/internal';
+import { KeyedLock } from '@robustmq/core/internal/runtime';
 import type { Peers } from './peers.ts';
 
 /** One counted thing, such as the connections of a virtual host. */

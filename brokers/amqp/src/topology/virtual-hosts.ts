@@ -1,5 +1,6 @@
-import { ANONYMOUS } from '@robustmq/broker-common';
-import { AmqpPermissions, Bridge } from '@robustmq/broker-common/internal';
+import { AmqpPermissions } from '@robustmq/broker-common/internal/access';
+import { Bridge } from '@robustmq/broker-common/internal/mqtt';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
 import { type BrokerContext, type Principal, type QueueSource, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { VirtualHosts } from '../model/port.ts';

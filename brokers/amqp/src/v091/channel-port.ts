@@ -1,5 +1,5 @@
-import type { TimeBudget } from '@robustmq/broker-common/internal';
-import type { MemoryShare } from '@robustmq/core';
+import type { TimeBudget } from '@robustmq/broker-common/internal/net';
+import type { MemoryShare } from '@robustmq/core/internal/runtime';
 import type { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { HostSession, PublishSink } from '../model/port.ts';

@@ -2,7 +2,7 @@
  * One channel: runs its commands in order and tracks its deliveries. It has no direct access to the socket or the
  * clock.
  */
-import type { Steps } from '@robustmq/broker-common/internal';
+import type { Steps } from '@robustmq/broker-common/internal/net';
 import { STEPS_PER_YIELD } from '../limits.ts';
 import type { Message } from '../model/message.ts';
 import type { Delivery } from '../model/port.ts';

@@ -1,5 +1,6 @@
-import type { TimeBudget } from '@robustmq/broker-common/internal';
-import type { MemoryShare, Random } from '@robustmq/core';
+import type { TimeBudget } from '@robustmq/broker-common/internal/net';
+import type { Random } from '@robustmq/core';
+import type { MemoryShare } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { HostSession, PublishSink } from '../model/port.ts';

@@ -1,4 +1,4 @@
-import { unpooledCopy } from '@robustmq/core/internal';
+import { unpooledCopy } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import { type Message, type Properties, tableSizeInMemory } from '../model/message.ts';
 import { BASIC_CLASS, FRAME } from './codec/frame.ts';

@@ -1,8 +1,14 @@
 /** The I/O layer around one AMQP 0-9-1 session: the socket, read flow control, heartbeats and quotas. */
 import type { Duplex } from 'node:stream';
-import type { ClientLog, Deadline, Peer } from '@robustmq/broker-common';
-import { ClientSocket, PacketReservation } from '@robustmq/broker-common/internal';
-import { type ConnectedClient, type QuotaMeter, sleep } from '@robustmq/core';
+import {
+  type ClientLog,
+  ClientSocket,
+  type Deadline,
+  PacketReservation,
+  type Peer,
+} from '@robustmq/broker-common/internal/net';
+import type { ConnectedClient, QuotaMeter } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import type { ConnectionDetails } from '../model/connection-details.ts';
 import type { Message } from '../model/message.ts';

@@ -1,4 +1,4 @@
-import { Condition } from '@robustmq/core/internal';
+import { Condition } from '@robustmq/core/internal/runtime';
 import { AmqpError, REPLY } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';

@@ -1,5 +1,5 @@
 /** The protocol state of one connection: frames in, methods out. It has no direct access to the socket or timers. */
-import { TimeBudget } from '@robustmq/broker-common/internal';
+import { TimeBudget } from '@robustmq/broker-common/internal/net';
 import { RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { MAX_LOGIN_FRAME_BYTES } from '../limits.ts';

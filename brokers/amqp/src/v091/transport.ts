@@ -1,4 +1,4 @@
-import type { Peer } from '@robustmq/broker-common';
+import type { Peer } from '@robustmq/broker-common/internal/net';
 import type { Logger } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import type { Method } from './codec/method.ts';

@@ -4,10 +4,17 @@
  */
 
 import type { Duplex } from 'node:stream';
-import type { ClientLog, Deadline, Peer } from '@robustmq/broker-common';
-import { ChunkBuffer, ClientSocket, loginFrom, TimeBudget } from '@robustmq/broker-common/internal';
+import {
+  ChunkBuffer,
+  type ClientLog,
+  ClientSocket,
+  type Deadline,
+  loginFrom,
+  type Peer,
+  TimeBudget,
+} from '@robustmq/broker-common/internal/net';
 import type { ConnectedClient, Principal, QuotaMeter, Timer } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal';
+import { Condition } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import { MAX_LOGIN_FRAME_BYTES } from '../limits.ts';
 import type { ConnectionDetails } from '../model/connection-details.ts';

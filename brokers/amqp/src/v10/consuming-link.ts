@@ -1,6 +1,6 @@
 /** A link on which a client receives: a consumer whose prefetch is its link credit. */
 
-import { sleep } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import type { ConsumerDetails } from '../model/connection-details.ts';
 import type { FieldValue } from '../model/message.ts';
 import type { Consumer, Delivery, Queue, Subscription } from '../model/port.ts';

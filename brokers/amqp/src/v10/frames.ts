@@ -3,7 +3,7 @@
  *
  *     frame = size(4) offset(1, in words) type(1) channel(2) extended-header [performative payload]
  */
-import type { ChunkBuffer } from '@robustmq/broker-common/internal';
+import type { ChunkBuffer } from '@robustmq/broker-common/internal/net';
 import { ConditionError } from './condition.ts';
 import { decode, encode, Fields, type TypedValue } from './values.ts';
 

@@ -1,4 +1,4 @@
-import { PacketReservation } from '@robustmq/broker-common/internal';
+import { PacketReservation } from '@robustmq/broker-common/internal/net';
 import type { AmqpServices } from '../services.ts';
 
 /** How many maximum-size messages a connection may be sending at once. */

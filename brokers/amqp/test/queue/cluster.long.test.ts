@@ -1,5 +1,6 @@
-import { StorageError, sleep, systemClock } from '@robustmq/core';
-import { LocalNodes } from '@robustmq/core/testing';
+import { StorageError, systemClock } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { LocalNodes } from '@robustmq/core/internal/testing';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
 import { DispatchedQueue } from '../../../common/src/queue/dispatched.ts';

@@ -4,7 +4,7 @@
  * new owner sets the redelivered flag on every message that the paused node could deliver.
  */
 import { systemClock } from '@robustmq/core';
-import { LocalNodes, VirtualClock } from '@robustmq/core/testing';
+import { LocalNodes, VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { OWNERS, ownerCodec, shardName } from '../../../../core/src/membership/rows.ts';
 import { heldWatch } from '../../../../core/test/cluster/held-watch.ts';

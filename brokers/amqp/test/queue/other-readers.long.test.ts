@@ -1,5 +1,7 @@
 /** How long a work queue waits for its topic's other readers, in virtual time. */
-import { Readers, servicesOf } from '@robustmq/core/internal';
+
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import { expect, onTestFinished, test } from 'vitest';
 import { VirtualNode } from '../../../common/test/virtual-node.ts';
 import { BUILT_IN, closeTestNodes, openStoreOn } from './test-node.ts';

@@ -1,7 +1,7 @@
+import { Queues } from '@robustmq/broker-common/internal/queue';
 import { encodeBatch, noopMetrics, silentLogger } from '@robustmq/core';
-import { TABLE_HOLD } from '@robustmq/core/internal';
+import { TABLE_HOLD } from '@robustmq/core/internal/settings';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Queues } from '../../../common/src/index.ts';
 import { topicNameOf } from '../../src/queue/topics.ts';
 import { bodyOf, closeTestNodes, deadLetterTo, numbers, openStoreOn, openTestNode } from './test-node.ts';
 

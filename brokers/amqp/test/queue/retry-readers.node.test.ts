@@ -1,4 +1,5 @@
-import { Readers, servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { hasOtherReader } from '../../../common/src/queue/other-readers.ts';
 import { VirtualNode } from '../../../common/test/virtual-node.ts';

@@ -1,4 +1,5 @@
-import { MemoryShare, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
 import { BUILT_IN_RETENTION_MS } from '../../../../core/src/settings/written-retention.ts';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';
 import { openQueueStore } from '../../src/queue/store.ts';

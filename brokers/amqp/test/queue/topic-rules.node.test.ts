@@ -1,6 +1,7 @@
 /** Tests how a queue's rules interact with its topic's settings and with other writers. */
-import { DEFAULT_MESSAGE_BYTES, encodeBatch } from '@robustmq/core';
-import { holdAnnotations, holdOn } from '@robustmq/core/internal';
+
+import { encodeBatch } from '@robustmq/core';
+import { DEFAULT_MESSAGE_BYTES, getTopicHold, holdAnnotations } from '@robustmq/core/internal/settings';
 import { afterEach, expect, test } from 'vitest';
 import { closeTestNodes, openStoreOn, openTestNode } from './test-node.ts';
 
@@ -44,7 +45,7 @@ test("a stream delivers its messages regardless of an existing topic's settings"
   const { declare, storage } = await openTestNode();
   await storage.createTopic('s', { overrides: { retention: { ms: 1000 }, messageTtlMs: 0 } });
   const stream = await declare('s', { 'x-queue-type': 'stream', 'x-max-age': '1h' });
-  expect(holdOn(storage.topic('s')).retention).toEqual({ ms: 3_600_000, bytes: -1 });
+  expect(getTopicHold(storage.topic('s')).retention).toEqual({ ms: 3_600_000, bytes: -1 });
   await stream.put('a', { expiration: '0' });
   await expect.poll((await stream.consume({ args: { 'x-stream-offset': 'first' } })).bodies).toEqual(['a']);
 });
@@ -54,7 +55,7 @@ test('the topic of a queue from an earlier release gets a retention hold, and th
   const open = async (name, overrides, args = new Map()) => {
     await storage.createTopic(name, { overrides });
     store.open({ name, id: name, vhost: '/', durable: true, arguments: args });
-    await expect.poll(() => holdOn(storage.topic(name))?.id).toBe(name);
+    await expect.poll(() => getTopicHold(storage.topic(name))?.id).toBe(name);
     return storage.topic(name);
   };
   const old = await open('old', { annotations: { 'amqp.queue': 'old' } });
@@ -78,7 +79,7 @@ test.each(['classic', 'stream'])("an earlier release's hold learns what an archi
   const args = new Map([['x-queue-type', { type: 'S', value: Buffer.from(type) }]]);
   store.open({ name: 'q', id: 'q', vhost: '/', durable: true, arguments: args });
   await expect
-    .poll(() => holdOn(storage.topic('q')))
+    .poll(() => getTopicHold(storage.topic('q')))
     .toEqual({ ...hold, keeps: expect.arrayContaining(['amqp.queue']) });
 });
 
@@ -140,7 +141,7 @@ test("a deleted queue's claim on its topic is released, but the claims of new qu
   });
   expect(storage.topic('gone')).toEqual(before);
   expect(await codeOf(shard.append(batchOf('ab')))).toBe('stored');
-  const holders = ['kept', 'foreign', 'new', 'again'].map((name) => holdOn(storage.topic(name))?.id);
+  const holders = ['kept', 'foreign', 'new', 'again'].map((name) => getTopicHold(storage.topic(name))?.id);
   expect(holders).toEqual(['kept', 'foreign', 'new', 'second']);
 });
 
@@ -171,7 +172,7 @@ test.each([
   const before = await storage.createTopic('q');
   await leaveSuspended(storage, 'q');
   const { identity } = await declare('q', args, { id: 'second' });
-  expect(holdOn(storage.topic('q')).id).toBe('second');
+  expect(getTopicHold(storage.topic('q')).id).toBe('second');
   expect(storage.topic('q').settings.retention.ms).toBe(60_000);
   await store.destroy(identity);
   expect(storage.topic('q')).toEqual(before);

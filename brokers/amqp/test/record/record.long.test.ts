@@ -1,4 +1,5 @@
-import { decodeRecords, encodeBatch, expiresAt } from '@robustmq/core';
+import { decodeRecords, encodeBatch } from '@robustmq/core';
+import { expiresAt } from '@robustmq/core/internal/broker';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { copyOf, toMessage, toRecord } from '../../src/record/record.ts';

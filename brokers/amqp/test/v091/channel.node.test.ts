@@ -1,4 +1,4 @@
-import { MemoryShare } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
 import { expect, test } from 'vitest';
 import { AmqpError } from '../../src/errors.ts';
 import { CLOSE, CONSUME, DECLARE, framesOf, Peer, PUBLISH, SETTINGS } from './peer.ts';

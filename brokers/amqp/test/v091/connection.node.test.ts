@@ -1,6 +1,6 @@
-import { ANONYMOUS } from '@robustmq/broker-common';
-import { MemoryShare } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { encodeTable } from '../../src/v091/codec/field-table.ts';
 import { HEARTBEAT } from '../../src/v091/codec/frame-writer.ts';

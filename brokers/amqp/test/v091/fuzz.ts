@@ -4,7 +4,7 @@
  */
 import { inspect } from 'node:util';
 import type { Random } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { type FieldTable, NO_FIELDS } from '../../src/model/message.ts';
 import type { VirtualHosts } from '../../src/model/port.ts';
 import type { Method } from '../../src/v091/codec/method.ts';

@@ -1,9 +1,10 @@
 import { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import { ANONYMOUS, ClientLog, DeadlineSweep, LogLimit } from '@robustmq/broker-common';
-import { TickBudget } from '@robustmq/broker-common/internal';
-import { MemoryShare, silentLogger, systemRandom } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { ClientLog, DeadlineSweep, LogLimit, TickBudget } from '@robustmq/broker-common/internal/net';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
+import { silentLogger, systemRandom } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { type Message, NO_FIELDS } from '../../src/model/message.ts';
 import type { AmqpServices } from '../../src/services.ts';
 import { type AmqpSettings, settingsSchema } from '../../src/settings.ts';

@@ -2,7 +2,7 @@
  * Fuzzes AMQP 1.0 connections and messages. To run longer or with another seed: `FUZZ_FRAMES=1000000 SEED=7 npm test --
  * brokers/amqp/test/v10/fuzz.long.test.ts`.
  */
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import rhea from 'rhea';
 import { expect, test, vi } from 'vitest';
 import { AmqpError } from '../../src/errors.ts';

@@ -3,9 +3,9 @@
  * deliveries, consumers and sessions to detect leaks.
  */
 import { Duplex } from 'node:stream';
-import { ClientLog, DeadlineSweep, LogLimit } from '@robustmq/broker-common';
-import { ChunkBuffer, TickBudget } from '@robustmq/broker-common/internal';
-import { type Logger, MemoryShare, systemClock, systemRandom } from '@robustmq/core';
+import { ChunkBuffer, ClientLog, DeadlineSweep, LogLimit, TickBudget } from '@robustmq/broker-common/internal/net';
+import { type Logger, systemClock, systemRandom } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
 import type { Message } from '../../src/model/message.ts';
 import type { Consumer, HostSession, Queue } from '../../src/model/port.ts';
 import type { AmqpServices } from '../../src/services.ts';

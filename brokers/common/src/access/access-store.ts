@@ -1,6 +1,4 @@
 import {
-  type FollowedRow,
-  FollowedRows,
   type Meta,
   type Principal,
   type Quota,
@@ -9,7 +7,8 @@ import {
   type ScramKeys,
   type ScramMechanism,
 } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal';
+import { type FollowedRow, FollowedRows } from '@robustmq/core/internal/meta';
+import { servicesOf } from '@robustmq/core/internal/runtime';
 import type { AccessOptions, AccessSettings } from './access-options.ts';
 import { adminNeeded, isWorkingAdmin, otherAdmin } from './admin-guard.ts';
 import { AmqpPermissions } from './amqp/permission-store.ts';

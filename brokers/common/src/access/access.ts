@@ -13,7 +13,8 @@ import type {
   ScramKeys,
   ScramMechanism,
 } from '@robustmq/core';
-import { CHANGE_OPERATIONS, SharedServices } from '@robustmq/core/internal';
+import { CHANGE_OPERATIONS } from '@robustmq/core/internal/broker';
+import { SharedServices } from '@robustmq/core/internal/runtime';
 import type { AccessOptions, AccessSettings, ExternalAuthenticator } from './access-options.ts';
 import { AccessStore, type ListedUser, type UserChange } from './access-store.ts';
 import { decideAmqp } from './amqp/decide.ts';

@@ -1,5 +1,5 @@
-import { type Clock, sleep } from '@robustmq/core';
-import { lruCache } from '@robustmq/core/internal';
+import type { Clock } from '@robustmq/core';
+import { lruCache, sleep } from '@robustmq/core/internal/runtime';
 
 /** Each failed login from an address is delayed by this much more than the previous one, up to `MAX_DELAY_MS`. */
 const DELAY_STEP_MS = 100;

@@ -1,7 +1,7 @@
 /** The `host` of an access rule: `*`, an IP address, or a network in CIDR notation. */
 
 import { BlockList, isIP } from 'node:net';
-import { lruCache } from '@robustmq/core/internal';
+import { lruCache } from '@robustmq/core/internal/runtime';
 import { canonicalHost } from './canonical-host.ts';
 
 export type HostMatcher = (host: string | undefined) => boolean;

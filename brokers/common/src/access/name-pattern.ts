@@ -3,7 +3,7 @@
  * takes time proportional to the length of the name and the size of the compiled pattern, and both are limited.
  */
 import { createRequire } from 'node:module';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 
 export interface NamePattern {
   /** The number of instructions that matching may run for each character of a name. */

@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto';
-import { lruCache } from '@robustmq/core/internal';
+import { lruCache } from '@robustmq/core/internal/runtime';
 import { secretBytes } from './secrets.ts';
 
 const MAX_CACHED = 100_000;

@@ -1,5 +1,5 @@
-import { type Clock, type ScramKeys, type ScramMechanism, sleep } from '@robustmq/core';
-import { Semaphore } from '@robustmq/core/internal';
+import type { Clock, ScramKeys, ScramMechanism } from '@robustmq/core';
+import { Semaphore, sleep } from '@robustmq/core/internal/runtime';
 import type { AccessStore } from './access-store.ts';
 import { PasswordCache } from './password-cache.ts';
 import { hashCost, matchesHash, type PasswordHash } from './password-hash.ts';

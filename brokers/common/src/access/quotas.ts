@@ -1,5 +1,5 @@
 import type { Clock, Quota, QuotaMeter, QuotaUse } from '@robustmq/core';
-import { lruCache } from '@robustmq/core/internal';
+import { lruCache } from '@robustmq/core/internal/runtime';
 
 /** Matches each user or client that has no quota of its own. */
 const WILDCARD = '*';

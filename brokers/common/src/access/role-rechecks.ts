@@ -1,5 +1,5 @@
 import type { Clock, Login, Principal, Timer } from '@robustmq/core';
-import { Semaphore } from '@robustmq/core/internal';
+import { Semaphore } from '@robustmq/core/internal/runtime';
 import type { ExternalAuthenticator } from './access-options.ts';
 import type { AccessStore, KnownPrincipal } from './access-store.ts';
 

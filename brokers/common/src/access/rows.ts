@@ -3,18 +3,10 @@
  * `quota/<hash>`.
  */
 import { createHash } from 'node:crypto';
-import {
-  type Quota,
-  ROLES,
-  type Role,
-  type RowCodec,
-  RULE_OPERATIONS,
-  RULE_RESOURCES,
-  rowCodec,
-  type ScramKeys,
-  type ScramMechanism,
-} from '@robustmq/core';
-import { unpooledCopy } from '@robustmq/core/internal';
+import type { Quota, Role, ScramKeys, ScramMechanism } from '@robustmq/core';
+import { ROLES, RULE_OPERATIONS, RULE_RESOURCES } from '@robustmq/core/internal/broker';
+import { type RowCodec, rowCodec } from '@robustmq/core/internal/meta';
+import { unpooledCopy } from '@robustmq/core/internal/runtime';
 import type { PasswordHash } from './password-hash.ts';
 import type { Rule } from './rules.ts';
 

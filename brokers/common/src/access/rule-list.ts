@@ -1,5 +1,5 @@
 import type { AccessRule, Resource } from '@robustmq/core';
-import { SEPARATE_QUEUE_PREFIX } from '@robustmq/core/internal';
+import { SEPARATE_QUEUE_PREFIX } from '@robustmq/core/internal/settings';
 import { hasWildcard } from '../topics/mqtt-names.ts';
 import { type HostMatcher, hostMatcher } from './host-pattern.ts';
 

@@ -1,5 +1,6 @@
 import type { AccessRule, Operation, Principal, Resource, Role, RuleOperation } from '@robustmq/core';
-import { ALL_INTERNAL_TOPICS, isHeldTopic, queueOfSeparateTopic } from '@robustmq/core/internal';
+import { ALL_INTERNAL_TOPICS, isHeldTopic } from '@robustmq/core/internal/broker';
+import { queueOfSeparateTopic } from '@robustmq/core/internal/settings';
 import { filterCovers, filtersMeet, hasWildcard, mayNameTopic } from '../topics/mqtt-names.ts';
 import { MAX_SEPARATE_NAME_LENGTH } from '../topics/name-claims.ts';
 import { roleAllows } from './roles.ts';

@@ -1,5 +1,5 @@
 import type { Clock, Logger, ScramKeys } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { AccessStore } from './access-store.ts';
 import type { UserRow } from './rows.ts';
 import { fits, scramKeys } from './scram.ts';

@@ -1,4 +1,4 @@
-import { isReference } from '@robustmq/core/internal';
+import { isReference } from '@robustmq/core/internal/settings';
 
 export const UNEXPANDED_PASSWORD = 'the password is an unexpanded reference to a variable';
 

@@ -1,4 +1,6 @@
-import { Pace, RecordCursor, type ShardRead, sleep } from '@robustmq/core';
+import type { ShardRead } from '@robustmq/core';
+import { RecordCursor } from '@robustmq/core/internal/batch';
+import { Pace, sleep } from '@robustmq/core/internal/runtime';
 import { followShard } from '../log/follow-shard.ts';
 import { batchesIn } from '../log/records-in.ts';
 import type { Arrival } from './delayed-machine.ts';

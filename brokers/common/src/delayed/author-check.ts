@@ -1,4 +1,5 @@
-import { type Resource, sleep } from '@robustmq/core';
+import type { Resource } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import type { Address } from './delayed-records.ts';
 import type { ShardPort } from './shard-port.ts';
 

@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module';
 import { StorageError } from '@robustmq/core';
-import { lruCache } from '@robustmq/core/internal';
+import { lruCache } from '@robustmq/core/internal/runtime';
 import { type CronFields, DAY_MS, nextLocalTime } from './cron-calendar.ts';
 import { TimeZone } from './time-zone.ts';
 

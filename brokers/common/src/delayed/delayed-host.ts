@@ -5,10 +5,10 @@ import {
   RobustError,
   type Shard,
   StorageError,
-  sleep,
   type Topic,
 } from '@robustmq/core';
-import type { Service } from '@robustmq/core/internal';
+import type { Service } from '@robustmq/core/internal/cluster';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { otherNodeIds } from '../net/reachable-nodes.ts';
 import { retryUntil } from '../retry-until.ts';
 import { CoordinatorHost } from '../state/coordinator-host.ts';

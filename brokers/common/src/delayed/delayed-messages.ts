@@ -4,14 +4,13 @@ import {
   type DelayedMessage,
   type HeldMessage,
   isStorageError,
-  Pace,
   type RecordToWrite,
   type ScheduledMessage,
   type Shard,
   StorageError,
   type Topic,
 } from '@robustmq/core';
-import { splitBySize } from '@robustmq/core/internal';
+import { Pace, splitBySize } from '@robustmq/core/internal/runtime';
 import { storedPrincipal } from '../access/stored-principal.ts';
 import { smallBatches } from '../log/small-batches.ts';
 import { retryUntil } from '../retry-until.ts';

@@ -1,5 +1,6 @@
 import { RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
-import { STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
+import { STORE_WAITS } from '@robustmq/core/internal/broker';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { validateRecord } from '../state/target.ts';
 import { rerouted } from '../topics/late-appends.ts';
 import { shardOf } from '../topics/partitioner.ts';

@@ -1,6 +1,8 @@
 /** Carries the author of a Kafka producer's delayed messages through the intake topic. */
-import { codecOf, isTransactional, type Pace, type Principal, readHeader, type StoredRecord } from '@robustmq/core';
-import { encodeBatchPaced } from '@robustmq/core/internal';
+
+import { type Principal, readHeader, type StoredRecord } from '@robustmq/core';
+import { codecOf, encodeBatchPaced, isTransactional } from '@robustmq/core/internal/batch';
+import type { Pace } from '@robustmq/core/internal/runtime';
 import { type StoredPrincipal, storedPrincipal } from '../access/stored-principal.ts';
 import { bufferOf } from './delayed-records.ts';
 

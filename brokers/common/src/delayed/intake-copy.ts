@@ -1,4 +1,5 @@
-import { isStorageError, Pace, type Shard, type ShardRead, type StoredRecord } from '@robustmq/core';
+import { isStorageError, type Shard, type ShardRead, type StoredRecord } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { StoredPrincipal } from '../access/stored-principal.ts';
 import { followShard } from '../log/follow-shard.ts';
 import { batchesIn, RecordReader } from '../log/records-in.ts';

@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { lruCache } from '@robustmq/core/internal';
+import { lruCache } from '@robustmq/core/internal/runtime';
 
 /** A change of a zone's offset from UTC. All in ms. */
 export interface ClockChange {

@@ -1,6 +1,6 @@
 /** Parses the delivery time that clients specify in headers, user properties or JSON. */
 import { type RecordHeader, type RecordToWrite, StorageError, type When } from '@robustmq/core';
-import { parseUnit } from '@robustmq/core/config';
+import { parseUnit } from '@robustmq/core/internal/runtime';
 import { cronTimes } from './cron.ts';
 import { AUTHOR_HEADER } from './intake-author.ts';
 

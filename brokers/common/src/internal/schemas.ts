@@ -1,21 +1,25 @@
-/** The schema parsers and decoders, for worker threads. It is not public API, and may change in any release. */
+/** The schema registry and the validation of records. Not public API. */
 
-export { branchName, decodeAvro, valueBranches } from '../schemas/avro/decode.ts';
-export { avroOutline } from '../schemas/avro/outline.ts';
-export { type AvroType, avroTypeOf } from '../schemas/avro/types.ts';
-export { PayloadReader } from '../schemas/bytes.ts';
-export { printJson } from '../schemas/decoded.ts';
-export { PayloadMismatch, type Source } from '../schemas/format.ts';
-export { frameOf } from '../schemas/framing.ts';
-export { decodeJson } from '../schemas/json/decode.ts';
-export { format as jsonFormat } from '../schemas/json/format.ts';
-export type { SchemaNode } from '../schemas/json/node.ts';
-export { PLAIN_LIMITS, plainVersionsOf } from '../schemas/plain-versions.ts';
-export { type FieldDescriptor, LABEL, TYPES } from '../schemas/protobuf/descriptor.ts';
-export { format as protobufFormat } from '../schemas/protobuf/format.ts';
-export type { Messages } from '../schemas/protobuf/link.ts';
-export { rootMessage } from '../schemas/protobuf/payload.ts';
-export { withWellKnown } from '../schemas/protobuf/well-known.ts';
-export { SCHEMA_LIMITS, type SubjectVersion } from '../schemas/schema.ts';
-export type { DecodedValue, LogicalValue } from '../schemas/value.ts';
-export { VersionHistory } from '../schemas/version-history.ts';
+export { SchemaCatalog } from '../schemas/catalog.ts';
+export type { ImportedVersion } from '../schemas/import.ts';
+export { type InternalCatalog, type InternalRegistry, internalRegistry } from '../schemas/internals.ts';
+export type { DecodedPayload, EncodedPayload } from '../schemas/record-decoder.ts';
+export { SchemaRegistry } from '../schemas/registry.ts';
+export { restoreSchemas } from '../schemas/restore.ts';
+export {
+  COMPATIBILITIES,
+  type Compatibility,
+  REGISTRY_MODES,
+  type RegistryMode,
+  SCHEMA_TYPES,
+  type Schema,
+  type SchemaReference,
+  type SchemaRow,
+  type SchemaType,
+  type StoredSchema,
+  type SubjectSettings,
+} from '../schemas/schema.ts';
+export { Schemas } from '../schemas/schemas.ts';
+export type { WantedSchemas } from '../schemas/source-ids.ts';
+export { hasSchema, subjectOf, tableSubjectOf } from '../schemas/topic-subjects.ts';
+export { countLostSchemas } from '../schemas/used-schemas.ts';

@@ -1,5 +1,5 @@
 /** The row in Meta that lists a shard's runs. Snapshots leave it out (core/src/snapshot/meta-rows.ts). */
-import type { RowCodec } from '@robustmq/core';
+import type { RowCodec } from '@robustmq/core/internal/meta';
 import { checkedCodec } from '../state/record-format.ts';
 import type { StoredRun } from './run-store.ts';
 import type { Shapes } from './shapes.ts';

@@ -1,5 +1,6 @@
 import type { Shard, Topic } from '@robustmq/core';
-import { type MemoryPool, rowsOf, Semaphore } from '@robustmq/core/internal';
+import { rowsOf } from '@robustmq/core/internal/meta';
+import { type MemoryPool, Semaphore } from '@robustmq/core/internal/runtime';
 import { shardKey } from '../log/shard-key.ts';
 import { HEAD_PREFIX, headCodec } from './head-row.ts';
 import { RunStore } from './run-store.ts';

@@ -10,16 +10,9 @@
  */
 
 import { endianness } from 'node:os';
-import {
-  type Clock,
-  countWhile,
-  encodeBatch,
-  isStorageError,
-  type Pace,
-  type Shard,
-  type StorageAdapter,
-} from '@robustmq/core';
-import { NAME_INDEX_TOPIC } from '@robustmq/core/internal';
+import { type Clock, countWhile, encodeBatch, isStorageError, type Shard, type StorageAdapter } from '@robustmq/core';
+import { NAME_INDEX_TOPIC } from '@robustmq/core/internal/broker';
+import type { Pace } from '@robustmq/core/internal/runtime';
 import { LRUCache } from 'lru-cache';
 import { recordsAt } from '../log/records-at.ts';
 import { keyOf } from '../state/record-format.ts';

@@ -4,14 +4,12 @@ import {
   isStorageError,
   type Logger,
   type Meta,
-  Pace,
   type Random,
-  type RecordCursor,
   type Shard,
   type StorageAdapter,
-  sleep,
 } from '@robustmq/core';
-import { Backoff, type Semaphore, settlesWithin } from '@robustmq/core/internal';
+import type { RecordCursor } from '@robustmq/core/internal/batch';
+import { Backoff, Pace, type Semaphore, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import { readHeaderAt, readSkippingTrimmed } from '../log/read-shard.ts';
 import { batchesIn, openBatch } from '../log/records-in.ts';
 import { shardKey } from '../log/shard-key.ts';

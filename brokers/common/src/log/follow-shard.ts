@@ -1,5 +1,5 @@
-import { type Clock, isStorageError, type Logger, type Shard, type ShardRead, sleep } from '@robustmq/core';
-import { Backoff } from '@robustmq/core/internal';
+import { type Clock, isStorageError, type Logger, type Shard, type ShardRead } from '@robustmq/core';
+import { Backoff, sleep } from '@robustmq/core/internal/runtime';
 import { isOwnerUnavailable } from '../retry-until.ts';
 import { offsetAfterTrim } from './read-shard.ts';
 

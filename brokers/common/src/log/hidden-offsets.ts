@@ -1,6 +1,7 @@
 /** Finds the offsets in a backlog that have no message to deliver: markers, and deleted, aborted or expired records. */
-import { type Clock, expiresAt, lagFrom, nextOffset, Pace, type Shard, type ShardOffsets } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { type Clock, nextOffset, type Shard, type ShardOffsets } from '@robustmq/core';
+import { expiresAt, lagFrom } from '@robustmq/core/internal/broker';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import { readSkippingTrimmed } from './read-shard.ts';
 import { batchesIn, openBatch } from './records-in.ts';
 

@@ -1,5 +1,6 @@
 import type { AppendResult, BrokerContext, Shard } from '@robustmq/core';
-import { type AppendLink, ForwardedAppends } from '@robustmq/core/internal';
+import type { AppendLink } from '@robustmq/core/internal/broker';
+import { ForwardedAppends } from '@robustmq/core/internal/cluster';
 
 export type IdempotentAppend = (
   shard: Shard,

@@ -1,4 +1,5 @@
-import { type Clock, isStorageError, type Logger, Pace, type Shard, type StoredRecord, sleep } from '@robustmq/core';
+import { type Clock, isStorageError, type Logger, type Shard, type StoredRecord } from '@robustmq/core';
+import { Pace, sleep } from '@robustmq/core/internal/runtime';
 import { OffsetBuckets } from './offset-buckets.ts';
 import { type EntrySlice, endOfName, halvesOf, OrderedNames } from './ordered-names.ts';
 import { MAX_DECOMPRESSED_BYTES, recordsAt } from './records-at.ts';

@@ -1,5 +1,5 @@
 import type { Shard } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
 
 export const OMISSIONS = {
   batch: 'batches were skipped because they cannot be decoded, or exceed 64 MiB when decompressed',

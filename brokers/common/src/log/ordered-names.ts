@@ -1,4 +1,4 @@
-import type { Pace } from '@robustmq/core';
+import type { Pace } from '@robustmq/core/internal/runtime';
 
 /**
  * A block with more than `MAX_BLOCK_ENTRIES` entries is split. Neighbours with at most `MAX_MERGED_ENTRIES` entries in

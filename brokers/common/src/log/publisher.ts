@@ -1,5 +1,6 @@
-import type { Clock, Counter, MemoryShare, Metrics, RecordToWrite, Shard } from '@robustmq/core';
-import { backlogOf, settlesWithin } from '@robustmq/core/internal';
+import type { Clock, Counter, Metrics, RecordToWrite, Shard } from '@robustmq/core';
+import { backlogOf } from '@robustmq/core/internal/cluster';
+import { type MemoryShare, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { IdempotentAppend } from './idempotent-appends.ts';
 import type { PublishSink } from './publish-sink.ts';
 import { ShardPublisher } from './shard-publisher.ts';

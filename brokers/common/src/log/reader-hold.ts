@@ -1,5 +1,5 @@
 import type { StorageAdapter } from '@robustmq/core';
-import { readerHoldAnnotation } from '@robustmq/core/internal';
+import { readerHoldAnnotation } from '@robustmq/core/internal/settings';
 
 export interface Reader {
   readonly id: string;

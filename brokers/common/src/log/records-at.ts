@@ -1,4 +1,6 @@
-import { type Clock, checkShape, nextOffset, Pace, type Shard, type StoredRecord } from '@robustmq/core';
+import { type Clock, nextOffset, type Shard, type StoredRecord } from '@robustmq/core';
+import { checkShape } from '@robustmq/core/internal/batch';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { retryUntil } from '../retry-until.ts';
 import { readSkippingTrimmed } from './read-shard.ts';
 import { openBatch, recordOf } from './records-in.ts';

@@ -1,16 +1,7 @@
-import {
-  type BatchHeader,
-  checkShape,
-  isVisibleToReaders,
-  type Logger,
-  MAX_DECOMPRESSED_BYTES,
-  nextOffset,
-  type Pace,
-  RecordCursor,
-  type ShardRead,
-  type StoredRecord,
-} from '@robustmq/core';
-import { DecodeYielder } from '@robustmq/core/internal';
+import { type BatchHeader, type Logger, nextOffset, type ShardRead, type StoredRecord } from '@robustmq/core';
+import { checkShape, DecodeYielder, MAX_DECOMPRESSED_BYTES, RecordCursor } from '@robustmq/core/internal/batch';
+import type { Pace } from '@robustmq/core/internal/runtime';
+import { isVisibleToReaders } from '@robustmq/core/internal/shard';
 import type { OnOmitted } from './omissions.ts';
 
 /** For a batch up to this size, synchronous decompression is tried first. */

@@ -1,26 +1,17 @@
 import {
-  BATCH_HEADER_BYTES,
   type Clock,
   decodeRecords,
   encodeBatch,
   isStorageError,
-  type MemoryShare,
-  Pace,
   type RecordToWrite,
   type Shard,
   type ShardAppendOptions,
   StorageError,
-  sleep,
 } from '@robustmq/core';
-import {
-  type AppendLink,
-  backlogOf,
-  Condition,
-  encodeBatchPaced,
-  type InstanceBacklog,
-  SlowAppendTimer,
-  STALLED_APPEND_MS,
-} from '@robustmq/core/internal';
+import { BATCH_HEADER_BYTES, encodeBatchPaced } from '@robustmq/core/internal/batch';
+import { type AppendLink, SlowAppendTimer, STALLED_APPEND_MS } from '@robustmq/core/internal/broker';
+import { backlogOf, type InstanceBacklog } from '@robustmq/core/internal/cluster';
+import { Condition, type MemoryShare, Pace, sleep } from '@robustmq/core/internal/runtime';
 import type { IdempotentAppend } from './idempotent-appends.ts';
 import type { PublishSink } from './publish-sink.ts';
 import { smallBatches } from './small-batches.ts';

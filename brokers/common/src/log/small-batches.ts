@@ -1,5 +1,5 @@
-import { encodeBatch, type Pace, type RecordToWrite } from '@robustmq/core';
-import { splitBySize } from '@robustmq/core/internal';
+import { encodeBatch, type RecordToWrite } from '@robustmq/core';
+import { type Pace, splitBySize } from '@robustmq/core/internal/runtime';
 
 /** Small, because reading one record reads its whole batch. */
 const BATCH_BYTES = 16 * 1024;

@@ -2,12 +2,13 @@ import {
   type Clock,
   isStorageError,
   type Logger,
-  Pace,
   type Shard,
   type ShardOffsets,
   type StoredRecord,
 } from '@robustmq/core';
-import { isOpeningHere, peekAtOwner, settlesWithin } from '@robustmq/core/internal';
+import { peekAtOwner } from '@robustmq/core/internal/cluster';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
+import { isOpeningHere } from '@robustmq/core/internal/shard';
 import { ShardOutage } from '../retry-until.ts';
 import { startOfEpoch } from './epoch-start.ts';
 import { followShard, LONG_POLL } from './follow-shard.ts';

@@ -1,5 +1,5 @@
 import type { X509Certificate } from 'node:crypto';
-import type { TlsValues } from '@robustmq/core/config';
+import type { TlsValues } from '@robustmq/core/internal/settings';
 import { certificatesIn } from './certificate-chain.ts';
 
 const DAY_MS = 86_400_000;

@@ -1,5 +1,5 @@
 import type { ConnectedClient } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal';
+import { Condition } from '@robustmq/core/internal/runtime';
 
 export interface ListedConnection {
   /** Returns `undefined` while the connection should not be listed, such as before its login. */

@@ -1,5 +1,5 @@
 import type { JsonSchema } from '@robustmq/core';
-import { TLS_SCHEMA, type TlsValues } from '@robustmq/core/config';
+import { TLS_SCHEMA, type TlsValues } from '@robustmq/core/internal/settings';
 
 /** One of `brokers.NAME.listeners`. */
 export interface ListenerSettings {

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { RobustError } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { ClientLog, LogLimit } from './client-log.ts';
 import { ConnectionLimiter } from './connection-limiter.ts';
 import { addressOf, endpointOf, peerOf } from './endpoint.ts';

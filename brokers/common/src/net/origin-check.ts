@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
-import { isLoopback } from '@robustmq/core/internal';
+import { isLoopback } from '@robustmq/core/internal/runtime';
 
 /** Returns a test for whether a WebSocket request comes from one of these web pages, or from no page. */
 export function originCheck(allowedOrigins: readonly string[]): (request: IncomingMessage) => boolean {

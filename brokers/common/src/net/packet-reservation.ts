@@ -1,4 +1,5 @@
-import type { Clock, MemoryShare } from '@robustmq/core';
+import type { Clock } from '@robustmq/core';
+import type { MemoryShare } from '@robustmq/core/internal/runtime';
 
 /** Packets up to this size need no reservation. */
 const MAX_UNRESERVED_BYTES = 65_536;

@@ -1,6 +1,6 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import type { Listener } from '@robustmq/core';
-import { bindError, processDescriptors } from '@robustmq/core/internal';
+import { bindError, processDescriptors } from '@robustmq/core/internal/runtime';
 
 export interface TcpListenerOptions {
   readonly protocol: string;

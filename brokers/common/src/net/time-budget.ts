@@ -1,4 +1,5 @@
-import { type Clock, Pace } from '@robustmq/core';
+import type { Clock } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { runSteps, type Steps } from './steps.ts';
 
 /**

@@ -2,8 +2,8 @@ import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
 import { type BigIntStats, readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContextOptions, type TlsOptions } from 'node:tls';
 import { type Clock, type Listener, type Logger, RobustError, type Timer } from '@robustmq/core';
-import type { TlsValues } from '@robustmq/core/config';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
+import type { TlsValues } from '@robustmq/core/internal/settings';
 import { chainWarning } from './certificate-chain.ts';
 import { expiryWarnings } from './certificate-expiry.ts';
 

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 import type { Clock } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal';
+import { Condition } from '@robustmq/core/internal/runtime';
 import { ClientSocket } from '../net/client-socket.ts';
 
 const FLUSH_BYTES = 65_536;

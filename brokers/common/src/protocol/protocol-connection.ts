@@ -3,16 +3,14 @@ import {
   type BrokerContext,
   type ConnectedClient,
   type Counter,
-  Pace,
   type Principal,
   type QuotaMeter,
   type RecordToWrite,
   RobustError,
   type StoredRecord,
-  sleep,
   type Timer,
 } from '@robustmq/core';
-import { errorMessage, Semaphore } from '@robustmq/core/internal';
+import { errorMessage, Pace, Semaphore, sleep } from '@robustmq/core/internal/runtime';
 import { identify } from '../access/identify.ts';
 import type { Publisher } from '../log/publisher.ts';
 import type { ClientLog } from '../net/client-log.ts';

@@ -1,5 +1,5 @@
 import type { StorageError } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal';
+import { Condition } from '@robustmq/core/internal/runtime';
 import type { PublishSink } from '../log/publish-sink.ts';
 
 /** The queue is full at this many records and replies, or bytes of replies. */

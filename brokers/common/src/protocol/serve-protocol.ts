@@ -1,5 +1,5 @@
-import { type Broker, type BrokerContext, Pace, type Timer } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import type { Broker, BrokerContext, Timer } from '@robustmq/core';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import { idempotentAppends } from '../log/idempotent-appends.ts';
 import { Publisher } from '../log/publisher.ts';
 import { ConnectionGate } from '../net/connection-gate.ts';

@@ -1,5 +1,5 @@
 import type { JsonSchema } from '@robustmq/core';
-import { CLIENT_HOST_SCHEMA, INSECURE_SCHEMA } from '@robustmq/core/internal';
+import { CLIENT_HOST_SCHEMA, INSECURE_SCHEMA } from '@robustmq/core/internal/settings';
 import { type ListenerSettings, listenersSchema } from '../net/listener-settings.ts';
 
 export interface ProtocolSettings {

@@ -1,6 +1,5 @@
 import {
   type BrokerContext,
-  INTERNAL_TOPICS,
   isStorageError,
   type Operation,
   type Principal,
@@ -8,7 +7,8 @@ import {
   StorageError,
   type Topic,
 } from '@robustmq/core';
-import { checkTopicName } from '@robustmq/core/internal';
+import { INTERNAL_TOPICS } from '@robustmq/core/internal/broker';
+import { checkTopicName } from '@robustmq/core/internal/topics';
 import { autoCreateTopic } from '../topics/create-topic.ts';
 import { topicInTenant } from '../topics/tenancy.ts';
 

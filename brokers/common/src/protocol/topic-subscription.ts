@@ -1,19 +1,16 @@
 import { setMaxListeners } from 'node:events';
 import {
   type BrokerContext,
-  deletionTime,
-  expiresAt,
   type Logger,
-  type Pace,
   RobustError,
   type Shard,
   type ShardRead,
   StorageError,
   type StoredRecord,
-  sleep,
   type Topic,
 } from '@robustmq/core';
-import type { Semaphore } from '@robustmq/core/internal';
+import { expiresAt } from '@robustmq/core/internal/broker';
+import { deletionTime, type Pace, type Semaphore, sleep } from '@robustmq/core/internal/runtime';
 import { followShard, LONG_POLL } from '../log/follow-shard.ts';
 import { omissionsIn } from '../log/omissions.ts';
 import { RecordReader } from '../log/records-in.ts';

@@ -3,7 +3,7 @@
  * a setting from the configuration or from an anonymous client.
  */
 import { type Authorizer, type Operation, type Principal, RobustError, type Topic } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+import { wouldAllow } from '@robustmq/core/internal/broker';
 import { storedPrincipal } from '../access/stored-principal.ts';
 import { ANONYMOUS } from '../topics/tenancy.ts';
 

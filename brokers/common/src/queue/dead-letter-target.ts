@@ -1,6 +1,6 @@
 /** A `deadLetterTopic` may name an AMQP queue, which is stored either in the topic of its name or in a separate one. */
 import type { Authorizer, StorageAdapter, Topic } from '@robustmq/core';
-import { holdOn, queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from '@robustmq/core/internal';
+import { getTopicHold, queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from '@robustmq/core/internal/settings';
 import { configurationOf, DERIVED_PREFIX } from '../topics/configured-topics.ts';
 import { CREATED_FOR_ANNOTATION } from '../topics/queue-topics.ts';
 import { deadLetterTopicOf } from './dead-letter.ts';
@@ -21,7 +21,7 @@ export function deadLetterTargetOf(
 }
 
 function hasQueue(topic: Topic | undefined): boolean {
-  return topic !== undefined && holdOn(topic) !== undefined;
+  return topic !== undefined && getTopicHold(topic) !== undefined;
 }
 
 /**

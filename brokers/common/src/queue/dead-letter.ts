@@ -1,5 +1,7 @@
 /** Converts a message to a dead letter and back. docs/reference/features/queues.md lists the headers. */
-import { EXPIRY_HEADERS, type RecordHeader, type RecordToWrite, type StoredRecord, type Topic } from '@robustmq/core';
+
+import type { RecordHeader, RecordToWrite, StoredRecord, Topic } from '@robustmq/core';
+import { EXPIRY_HEADERS } from '@robustmq/core/internal/broker';
 import { utf8Text } from '../utf8.ts';
 
 /** Prefix of the headers that hold a dead letter's history. */

@@ -5,7 +5,6 @@ import {
   type Clock,
   type Logger,
   type Metrics,
-  Pace,
   RobustError,
   type Shard,
   type StorageAdapter,
@@ -13,12 +12,9 @@ import {
   type StoredRecord,
   type Topic,
 } from '@robustmq/core';
-import {
-  DURABLE_ANNOTATION,
-  mirrorRefusal,
-  QUEUE_NAME_ANNOTATION,
-  queueOfSeparateTopic,
-} from '@robustmq/core/internal';
+import { Pace } from '@robustmq/core/internal/runtime';
+import { DURABLE_ANNOTATION, QUEUE_NAME_ANNOTATION, queueOfSeparateTopic } from '@robustmq/core/internal/settings';
+import { mirrorRefusal } from '@robustmq/core/internal/topics';
 import { recordsAt } from '../log/records-at.ts';
 import { RecordReader } from '../log/records-in.ts';
 import { retryUntil } from '../retry-until.ts';

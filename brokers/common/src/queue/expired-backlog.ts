@@ -1,5 +1,6 @@
-import { type Clock, deletionTime, expiresAt, type Logger, type Shard } from '@robustmq/core';
-import { KeyedLock, settlesWithin } from '@robustmq/core/internal';
+import type { Clock, Logger, Shard } from '@robustmq/core';
+import { expiresAt } from '@robustmq/core/internal/broker';
+import { deletionTime, KeyedLock, settlesWithin } from '@robustmq/core/internal/runtime';
 import { sizeOf } from '../state/target.ts';
 import { firstRecords } from './peek.ts';
 

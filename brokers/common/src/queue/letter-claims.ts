@@ -3,7 +3,7 @@
  * the messages whose letters wait to be written, and the originals of letters without content.
  */
 import { type Clock, type Shard, StorageError, type StoredRecord, type Topic } from '@robustmq/core';
-import type { Claim, Question, ReaderKind } from '@robustmq/core/internal';
+import type { Claim, Question, ReaderKind } from '@robustmq/core/internal/shard';
 import { type History, historyOf } from './dead-letter.ts';
 import type { DeadLetters } from './dead-letters.ts';
 import { letterTopicsFor, mayHaveLetters, namedLetterTopics } from './letter-topic.ts';

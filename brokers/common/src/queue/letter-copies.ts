@@ -1,6 +1,7 @@
 /** Finds the dead letters that have the content of a topic's records. Dropped ones can still be read, so they count. */
-import { type Clock, Pace, type Shard, type StoredRecord, type Topic } from '@robustmq/core';
-import { isInternal } from '@robustmq/core/internal';
+import type { Clock, Shard, StoredRecord, Topic } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
+import { isInternal } from '@robustmq/core/internal/settings';
 import { readSkippingTrimmed } from '../log/read-shard.ts';
 import { RecordReader } from '../log/records-in.ts';
 import { historyOf } from './dead-letter.ts';

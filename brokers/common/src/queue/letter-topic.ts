@@ -1,6 +1,6 @@
 /** The topics that have dead letters. */
 import type { InternalTopic, Shard, StorageAdapter, Topic } from '@robustmq/core';
-import { heldTopicOf } from '@robustmq/core/internal';
+import { heldTopicOf } from '@robustmq/core/internal/broker';
 import { BRIDGE_DEAD_LETTER_PREFIX } from '../topics/name-claims.ts';
 import { deadLetterTopicOf } from './dead-letter.ts';
 

@@ -1,6 +1,8 @@
 /** Whether a dead letter that is appended to its topic again would reach more than the reader that failed on it. */
 import { type Clock, type Shard, type StorageAdapter, StorageError, type StoredRecord } from '@robustmq/core';
-import { Holds, holdOn, Readers, readerOwed, servicesOf, settlesWithin } from '@robustmq/core/internal';
+import { servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
+import { getTopicHold, Holds } from '@robustmq/core/internal/settings';
+import { Readers, readerOwed } from '@robustmq/core/internal/shard';
 import { endOfTopic } from '../topics/queue-topics.ts';
 import type { History } from './dead-letter.ts';
 
@@ -32,7 +34,7 @@ async function isOnlyForWorkQueue(
   record: Omit<StoredRecord, 'offset'>,
 ): Promise<boolean> {
   const [{ topic, index }, services] = [shard, servicesOf(storage)];
-  const isOwn = holdOn(topic) !== undefined && endOfTopic(storage, topic) === 'when-read';
+  const isOwn = getTopicHold(topic) !== undefined && endOfTopic(storage, topic) === 'when-read';
   if (!isOwn || services.get(Holds)?.on(topic).length !== 1) return false;
   const question = { topic, shard: index, before: Number.MAX_SAFE_INTEGER, purpose: 'work-queue' } as const;
   const claims = services.get(Readers)?.claims({ ...question, isUrgent: true });

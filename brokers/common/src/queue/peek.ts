@@ -1,5 +1,6 @@
 /** Reads the ready messages of a queue from its shards, without delivering them. */
-import { type Clock, type Logger, Pace, type ReadyMessage, type Shard, type StoredRecord } from '@robustmq/core';
+import type { Clock, Logger, ReadyMessage, Shard, StoredRecord } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { readSkippingTrimmed } from '../log/read-shard.ts';
 import { recordsAt } from '../log/records-at.ts';
 import { RecordReader } from '../log/records-in.ts';

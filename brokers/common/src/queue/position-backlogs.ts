@@ -1,5 +1,7 @@
 /** Counts a queue's unfinished messages in each of its shards, for its description. */
-import { type Clock, lagFrom, Pace, type Shard } from '@robustmq/core';
+import type { Clock, Shard } from '@robustmq/core';
+import { lagFrom } from '@robustmq/core/internal/broker';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { countVisible } from '../log/hidden-offsets.ts';
 import type { QueuePosition } from './commands.ts';
 

@@ -1,6 +1,6 @@
 /** What queues are still owed, as a kind of durable reader. */
 import { type Clock, type Logger, type StorageAdapter, StorageError } from '@robustmq/core';
-import type { Claim, Question, ReaderKind } from '@robustmq/core/internal';
+import type { Claim, Question, ReaderKind } from '@robustmq/core/internal/shard';
 import { type Ask, idOf, type QueueNeed, type QueueSummary, type RequestOf } from './commands.ts';
 import { ExpiredBacklog } from './expired-backlog.ts';
 

@@ -1,4 +1,5 @@
-import { KeyedLock, readerHoldsOn } from '@robustmq/core/internal';
+import { KeyedLock } from '@robustmq/core/internal/runtime';
+import { readerHoldsOn } from '@robustmq/core/internal/settings';
 import { type Reader, setReaderHolds } from '../log/reader-hold.ts';
 import type { HostOptions, StateHost } from '../state/state-host.ts';
 import { type Ask, idOf, partsOf, type QueueCommand, type QueueFigures } from './commands.ts';

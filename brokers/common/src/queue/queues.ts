@@ -1,6 +1,9 @@
 import { createHash } from 'node:crypto';
-import { Pace, type QueueSource, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
-import { LateReads, Loop, Readers, servicesOf, startAfterRestore } from '@robustmq/core/internal';
+import { type QueueSource, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
+import { LateReads } from '@robustmq/core/internal/cluster';
+import { Loop, Pace, servicesOf } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
+import { startAfterRestore } from '@robustmq/core/internal/topics';
 import type { SkippingRead } from '../log/read-shard.ts';
 import { openWhenUsed } from '../state/open-when-used.ts';
 import { type HostOptions, StateHost } from '../state/state-host.ts';

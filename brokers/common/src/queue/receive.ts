@@ -6,17 +6,15 @@
 import {
   type Clock,
   type Counter,
-  deletionTime,
   encodeBatch,
-  expiresAt,
   nextOffset,
-  Pace,
   type Shard,
   type StorageAdapter,
   type StoredRecord,
-  sleep,
 } from '@robustmq/core';
-import { type LateReads, withInstances } from '@robustmq/core/internal';
+import { expiresAt } from '@robustmq/core/internal/broker';
+import { type LateReads, withInstances } from '@robustmq/core/internal/cluster';
+import { deletionTime, Pace, sleep } from '@robustmq/core/internal/runtime';
 import { type OnOmitted, omissionsIn } from '../log/omissions.ts';
 import { readSkippingTrimmed, type SkippingRead } from '../log/read-shard.ts';
 import { batchesIn, deliveredRecordOf, openBatch } from '../log/records-in.ts';

@@ -2,8 +2,7 @@
  * A retried dead letter returns to its queue as an entry at the message's old offset, which points to the letter. The
  * topic gets no new record, so no other reader sees the retry.
  */
-import type { Clock, Shard, StorageAdapter, StoredRecord } from '@robustmq/core';
-import { StorageError } from '@robustmq/core';
+import { type Clock, type Shard, type StorageAdapter, StorageError, type StoredRecord } from '@robustmq/core';
 import { recordsAt } from '../log/records-at.ts';
 import { type History, historyOf, toRetry } from './dead-letter.ts';
 import type { LetterPlace } from './entries.ts';

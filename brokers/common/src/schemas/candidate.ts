@@ -1,5 +1,5 @@
 import type { SchemaClient } from '@robustmq/core';
-import { JobFailed } from '@robustmq/core/internal';
+import { JobFailed } from '@robustmq/core/internal/runtime';
 import { digestOf } from '../access/rows.ts';
 import { type SchemaCatalog, type Scope, versionsIn } from './catalog.ts';
 import { schemaInvalid } from './errors.ts';

@@ -1,13 +1,6 @@
-import {
-  type CheckedRecord,
-  type Clock,
-  Pace,
-  type SchemaClient,
-  SchemaMismatch,
-  type SchemaViolation,
-  type Topic,
-} from '@robustmq/core';
-import { JobFailed } from '@robustmq/core/internal';
+import type { CheckedRecord, Clock, SchemaClient, Topic } from '@robustmq/core';
+import { SchemaMismatch, type SchemaViolation } from '@robustmq/core/internal/broker';
+import { JobFailed, Pace } from '@robustmq/core/internal/runtime';
 import { type SchemaCatalog, versionsIn } from './catalog.ts';
 import { frameOf, type Side } from './framing.ts';
 import { type Interpretation, JOB_LIMITS, jobsOf, pack } from './payload-jobs.ts';

@@ -1,5 +1,5 @@
-import { type CheckedRecord, type Clock, Pace, type SchemaClient, type Topic } from '@robustmq/core';
-import { errorMessage, settlesWithin } from '@robustmq/core/internal';
+import type { CheckedRecord, Clock, SchemaClient, Topic } from '@robustmq/core';
+import { errorMessage, Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { SchemaCatalog } from './catalog.ts';
 import { type Frame, frameOf, type Side } from './framing.ts';
 import type { ComparedPayload, PrintedPayload } from './jobs.ts';

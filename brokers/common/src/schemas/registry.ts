@@ -1,5 +1,5 @@
-import { RobustError, type SchemaClient, StorageError, sleep } from '@robustmq/core';
-import { Backoff, JobFailed, KeyedLock, Semaphore } from '@robustmq/core/internal';
+import { RobustError, type SchemaClient, StorageError } from '@robustmq/core';
+import { Backoff, JobFailed, KeyedLock, Semaphore, sleep } from '@robustmq/core/internal/runtime';
 import { Candidate } from './candidate.ts';
 import { SchemaCatalog, type Scope, versionsIn } from './catalog.ts';
 import { limitExceeded, schemaInvalid, schemaUnknown } from './errors.ts';

@@ -5,12 +5,13 @@ import {
   type Metrics,
   type SchemaCheck,
   type SchemaClient,
-  SchemaMismatch,
   type StorageAdapter,
   StorageError,
   type Topic,
 } from '@robustmq/core';
-import { SchemaCopies, servicesOf } from '@robustmq/core/internal';
+import { SchemaCopies } from '@robustmq/core/internal/archive';
+import { SchemaMismatch } from '@robustmq/core/internal/broker';
+import { servicesOf } from '@robustmq/core/internal/runtime';
 import { Lazy } from '../state/lazy.ts';
 import type { SchemaRegistry } from './registry.ts';
 import type { StoreOptions } from './store.ts';

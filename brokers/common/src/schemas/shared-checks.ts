@@ -1,4 +1,5 @@
-import type { CheckedRecord, SchemaClient, SchemaViolation, Topic } from '@robustmq/core';
+import type { CheckedRecord, SchemaClient, Topic } from '@robustmq/core';
+import type { SchemaViolation } from '@robustmq/core/internal/broker';
 import { JOB_LIMITS } from './payload-jobs.ts';
 import { clientKey } from './thread.ts';
 

@@ -3,18 +3,8 @@
  * is guarded by the head and rewrites it, so the changes of all nodes are totally ordered and each is based on all
  * earlier ones.
  */
-import {
-  type Clock,
-  countWhile,
-  type FollowedRows,
-  type Logger,
-  type Meta,
-  type Random,
-  type RowCodec,
-  rowCodec,
-  StorageError,
-} from '@robustmq/core';
-import { HeadRow } from '@robustmq/core/internal';
+import { type Clock, countWhile, type Logger, type Meta, type Random, StorageError } from '@robustmq/core';
+import { type FollowedRows, HeadRow, type RowCodec, rowCodec } from '@robustmq/core/internal/meta';
 import { digestOf } from '../access/rows.ts';
 import type { SchemaRow, StoredSchema, Subject, SubjectSettings } from './schema.ts';
 

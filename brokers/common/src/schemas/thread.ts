@@ -1,5 +1,5 @@
 import { type Clock, type SchemaClient, StorageError } from '@robustmq/core';
-import { JobThread, lruCache, type Task } from '@robustmq/core/internal';
+import { JobThread, lruCache, type Task } from '@robustmq/core/internal/runtime';
 import type { Source } from './format.ts';
 import type { ClientJob, Job, Recall, Results } from './jobs.ts';
 import { SCHEMA_LIMITS } from './schema.ts';

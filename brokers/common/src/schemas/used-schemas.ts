@@ -2,8 +2,8 @@
  * A topic's annotation lists the schemas that have accepted its values without a schema id. The subject alone cannot
  * tell, since it may have been switched or erased.
  */
-import { type Clock, type Logger, type StorageAdapter, sleep, type Topic } from '@robustmq/core';
-import { Backoff, settlesWithin } from '@robustmq/core/internal';
+import type { Clock, Logger, StorageAdapter, Topic } from '@robustmq/core';
+import { Backoff, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import { PLAIN_LIMITS } from './plain-versions.ts';
 
 interface Options {

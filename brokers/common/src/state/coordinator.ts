@@ -1,16 +1,15 @@
-import {
-  type Clock,
-  type InternalTopic,
-  type Logger,
-  type Metrics,
-  type RobustError,
-  type Shard,
-  type StorageAdapter,
-  type Timer,
-  type Topic,
-  trustedTime,
+import type {
+  Clock,
+  InternalTopic,
+  Logger,
+  Metrics,
+  RobustError,
+  Shard,
+  StorageAdapter,
+  Timer,
+  Topic,
 } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin, trustedTime } from '@robustmq/core/internal/runtime';
 import { shardOf } from '../topics/partitioner.ts';
 import { notCoordinator } from './errors.ts';
 import type { Machine } from './machine.ts';

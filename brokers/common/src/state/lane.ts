@@ -1,4 +1,5 @@
-import { type Clock, type Logger, RobustError, StorageError, sleep } from '@robustmq/core';
+import { type Clock, type Logger, RobustError, StorageError } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import type { Reply } from './reply.ts';
 
 const RETRY_MS = 20;

@@ -8,7 +8,8 @@
  */
 
 import { type Clock, isStorageError, type Logger, type Nodes, type Random, StorageError } from '@robustmq/core';
-import { BYTES_CODEC, Service, settlesWithin } from '@robustmq/core/internal';
+import { BYTES_CODEC, Service } from '@robustmq/core/internal/cluster';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { Coordinator } from './coordinator.ts';
 import { type CommandWithReply, Lane, type Outcome, runAll } from './lane.ts';
 import { decodeValue, encodeValue, VALUE_CODEC } from './values.ts';

@@ -1,16 +1,8 @@
 /** Loads a shard's state from its log. This node owns the shard, and its machine appends nothing meanwhile. */
-import {
-  type Clock,
-  forEachBatch,
-  isControl,
-  isTransactional,
-  isVisibleToReaders,
-  Pace,
-  RecordCursor,
-  type Shard,
-  type ShardRead,
-  StorageError,
-} from '@robustmq/core';
+import { type Clock, forEachBatch, type Shard, type ShardRead, StorageError } from '@robustmq/core';
+import { isControl, isTransactional, RecordCursor } from '@robustmq/core/internal/batch';
+import { Pace } from '@robustmq/core/internal/runtime';
+import { isVisibleToReaders } from '@robustmq/core/internal/shard';
 import { whereOf } from './errors.ts';
 import type { Machine, StateRecord } from './machine.ts';
 

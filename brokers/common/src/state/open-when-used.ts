@@ -1,4 +1,5 @@
-import { type Clock, type InternalTopic, type StorageAdapter, sleep } from '@robustmq/core';
+import type { Clock, InternalTopic, StorageAdapter } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 
 const RETRY_MS = 1000;
 

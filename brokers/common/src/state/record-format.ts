@@ -1,5 +1,7 @@
 /** The record format that state machines share: a key is a letter and its parts, and a value is a row as in Meta. */
-import { type RowCodec, rowCodec, StorageError } from '@robustmq/core';
+
+import { StorageError } from '@robustmq/core';
+import { type RowCodec, rowCodec } from '@robustmq/core/internal/meta';
 
 /** Separates the parts of a key. */
 export const SEPARATOR = '\u0000';

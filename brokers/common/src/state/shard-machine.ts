@@ -16,7 +16,7 @@ import {
   type StorageAdapter,
   StorageError,
 } from '@robustmq/core';
-import { Backoff, Condition, settlesWithin } from '@robustmq/core/internal';
+import { Backoff, Condition, settlesWithin } from '@robustmq/core/internal/runtime';
 import { coordinatorLoadingError, whereOf } from './errors.ts';
 import { load } from './load.ts';
 import type { Machine, Publication, StateRecord, Step } from './machine.ts';

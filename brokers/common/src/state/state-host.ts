@@ -4,11 +4,11 @@ import {
   type Logger,
   type Metrics,
   type Nodes,
-  Pace,
   RobustError,
   type StorageAdapter,
 } from '@robustmq/core';
-import { type Service, settlesWithin } from '@robustmq/core/internal';
+import type { Service } from '@robustmq/core/internal/cluster';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { Coordinator } from './coordinator.ts';
 import { CoordinatorHost, type Where } from './coordinator-host.ts';
 import type { Machine } from './machine.ts';

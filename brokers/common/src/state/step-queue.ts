@@ -3,18 +3,18 @@
  * earlier ones are durable, so even a read-only step waits for the writes whose effects it has seen. One append is in
  * flight at a time, and steps that arrive meanwhile share the next one.
  */
+
 import {
-  BATCH_HEADER_BYTES,
   type Clock,
   encodeBatch,
   isStorageError,
-  Pace,
   type RecordHeader,
   type RecordToWrite,
   type Shard,
   StorageError,
-  sleep,
 } from '@robustmq/core';
+import { BATCH_HEADER_BYTES } from '@robustmq/core/internal/batch';
+import { Pace, sleep } from '@robustmq/core/internal/runtime';
 import { whereOf } from './errors.ts';
 import type { Step } from './machine.ts';
 

@@ -8,7 +8,7 @@
  * transaction left open.
  */
 
-import { type RowCodec, rowCodec } from '@robustmq/core';
+import { type RowCodec, rowCodec } from '@robustmq/core/internal/meta';
 import type { Machine, StateRecord } from './machine.ts';
 import { SEPARATOR } from './record-format.ts';
 

@@ -1,12 +1,6 @@
-import {
-  BATCH_HEADER_BYTES,
-  type Clock,
-  encodeBatch,
-  type RecordToWrite,
-  type Shard,
-  StorageError,
-} from '@robustmq/core';
-import { mirrorRefusal } from '@robustmq/core/internal';
+import { type Clock, encodeBatch, type RecordToWrite, type Shard, StorageError } from '@robustmq/core';
+import { BATCH_HEADER_BYTES } from '@robustmq/core/internal/batch';
+import { mirrorRefusal } from '@robustmq/core/internal/topics';
 import { retryUntil } from '../retry-until.ts';
 import { intakeRefusal } from '../topics/intake-topic.ts';
 import { whereOf } from './errors.ts';

@@ -20,9 +20,8 @@ import {
   type Shard,
   type StorageAdapter,
   StorageError,
-  sleep,
 } from '@robustmq/core';
-import { Condition, settlesWithin } from '@robustmq/core/internal';
+import { Condition, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import { shardKey } from '../log/shard-key.ts';
 import { retryUntil, ShardBackoff } from '../retry-until.ts';
 import { whereOf } from './errors.ts';

@@ -7,17 +7,15 @@
  * any time; receivers ignore unknown fields.
  */
 
+import { type Nodes, RobustError, StorageError } from '@robustmq/core';
+import { type Codec, Service } from '@robustmq/core/internal/cluster';
 import {
   decodeNodeMessage,
   encodeNodeMessage,
-  type Nodes,
   packError,
-  RobustError,
   type SerializedError,
-  StorageError,
   unpackError,
-} from '@robustmq/core';
-import { type Codec, Service } from '@robustmq/core/internal';
+} from '@robustmq/core/internal/runtime';
 
 const VERSION = 1;
 

@@ -1,6 +1,8 @@
 /** What the operator's configuration says about a topic. It applies whichever client creates that topic. */
 import type { StorageAdapter, TopicOverrides, TopicSettings } from '@robustmq/core';
-import { type InternalStorage, isRetentionWritten, servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { isRetentionWritten } from '@robustmq/core/internal/settings';
+import type { InternalStorage } from '@robustmq/core/internal/storage';
 
 /** The prefix of the topic names that the AMQP broker derives from a virtual host and a queue. */
 export const DERIVED_PREFIX = 'amqp-';

@@ -1,4 +1,5 @@
-import { type Clock, type Logger, type StorageAdapter, sleep, type TopicEvent } from '@robustmq/core';
+import type { Clock, Logger, StorageAdapter, TopicEvent } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 
 /** Passes topic events to `onEvent` until `signal` aborts. A failed watch restarts after `retryMs`. Never rejects. */
 export async function followTopics(

@@ -1,5 +1,6 @@
-import { type Clock, isStorageError, lagFrom, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
-import { restoredEndsOf } from '@robustmq/core/internal';
+import { type Clock, isStorageError, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
+import { lagFrom } from '@robustmq/core/internal/broker';
+import { restoredEndsOf } from '@robustmq/core/internal/topics';
 import { retryUntil } from '../retry-until.ts';
 import { NO_MQTT_NAME } from './name-claims.ts';
 

@@ -7,7 +7,7 @@ import {
   type StoredRecord,
   type Topic,
 } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
 import { runsMqtt } from './configured-topics.ts';
 
 export type UndatedRecord = Omit<RecordToWrite, 'timestamp'>;

@@ -3,7 +3,8 @@
  * explicit `topic create` gives it that name. MQTT's configured topics get their names from the mappings instead.
  */
 import type { Authorizer, Principal, Resource, Topic } from '@robustmq/core';
-import { NO_MQTT_NAME, wouldAllow } from '@robustmq/core/internal';
+import { NO_MQTT_NAME } from '@robustmq/core/internal/archive';
+import { wouldAllow } from '@robustmq/core/internal/broker';
 
 /** In the name of an AMQP queue's separate topic, a hash replaces the rest of a longer queue name. */
 export const MAX_SEPARATE_NAME_LENGTH = 216;

@@ -1,6 +1,6 @@
 /** Decides whether an AMQP queue that has created a topic may delete its records, or must leave them to others. */
 import type { StorageAdapter, Topic, TopicOverrides } from '@robustmq/core';
-import { isStreamTopic } from '@robustmq/core/internal';
+import { isStreamTopic } from '@robustmq/core/internal/settings';
 import { configurationOf } from './configured-topics.ts';
 import { RETAINED_ANNOTATION } from './name-claims.ts';
 

@@ -1,4 +1,5 @@
-import { type Clock, sleep, type Topic } from '@robustmq/core';
+import type { Clock, Topic } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 
 /**
  * Polls `find` until it returns a topic, because a node may receive work for a topic before it learns of the topic.

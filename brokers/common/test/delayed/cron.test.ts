@@ -1,4 +1,4 @@
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { Cron } from 'croner';
 import { expect, test } from 'vitest';
 import { cronTimes } from '../../src/delayed/cron.ts';

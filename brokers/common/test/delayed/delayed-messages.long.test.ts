@@ -1,4 +1,5 @@
-import { encodeBatch, noopMetrics, Pace, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { encodeBatch, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { afterEach, expect, test, vi } from 'vitest';
 import { DelayedMessages } from '../../src/delayed/delayed-messages.ts';
 import { RecordReader } from '../../src/log/records-in.ts';

@@ -1,4 +1,4 @@
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { cronTimes } from '../../src/delayed/cron.ts';
 import { delayedMachine as machine } from '../../src/delayed/delayed-machine.ts';

@@ -1,5 +1,5 @@
 import { isStorageError } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { cronTimes } from '../../src/delayed/cron.ts';
 import { decodeMessage, encodeMessage } from '../../src/delayed/delayed-records.ts';

@@ -1,4 +1,5 @@
-import { Pace, systemClock } from '@robustmq/core';
+import { systemClock } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { OrderedNames } from '../../src/log/ordered-names.ts';

@@ -1,5 +1,5 @@
 /** The promises of docs/decisions/115-changed-mappings.md, while nodes with different mappings come and go. */
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { cases, seed } from '../../../../test/support/seeds.ts';
 import { isSame, rulesOf, topicsOf } from '../../src/mqtt/mapping/period-rows.ts';

@@ -1,5 +1,5 @@
 import { type Shard, StorageError } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test, vi } from 'vitest';
 import { backlogsAt, type PositionInShard } from '../../src/queue/position-backlogs.ts';
 

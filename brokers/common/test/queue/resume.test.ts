@@ -1,5 +1,5 @@
 import { noopMetrics, silentLogger } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test, vi } from 'vitest';
 import { Queues } from '../../src/queue/queues.ts';
 import { FakeStorage } from '../fake-storage.ts';

@@ -1,6 +1,6 @@
 import { noopMetrics, type StorageAdapter, silentLogger } from '@robustmq/core';
-import { SharedServices } from '@robustmq/core/internal';
-import { VirtualClock } from '@robustmq/core/testing';
+import { SharedServices } from '@robustmq/core/internal/runtime';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { Queues } from '../../src/queue/queues.ts';
 import { FakeStorage } from '../fake-storage.ts';

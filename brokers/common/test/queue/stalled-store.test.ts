@@ -1,8 +1,7 @@
 /** A store whose reads hang delays work on many shards by one timeout. */
 
-import { silentLogger } from '@robustmq/core';
-import { encodeBatch } from '@robustmq/core/batch';
-import { VirtualClock } from '@robustmq/core/testing';
+import { encodeBatch, silentLogger } from '@robustmq/core';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test, vi } from 'vitest';
 import { queueClaims } from '../../src/queue/queue-claims.ts';
 import { ShareSource } from '../../src/queue/share-source.ts';

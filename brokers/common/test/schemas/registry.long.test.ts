@@ -1,5 +1,6 @@
 import { StorageError, silentLogger, systemClock, systemRandom } from '@robustmq/core';
-import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { SchemaRegistry } from '../../src/schemas/registry.ts';
 import { SchemaThread } from '../../src/schemas/thread.ts';

@@ -1,5 +1,5 @@
 import { silentLogger } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test, vi } from 'vitest';
 import { countLostSchemas, UsedSchemas } from '../../src/schemas/used-schemas.ts';
 

@@ -1,4 +1,4 @@
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { afterEach, describe, expect, it } from 'vitest';
 import { isFullRun } from '../../../../test/support/seeds.ts';
 import { fastClock, Outage } from './outage.ts';

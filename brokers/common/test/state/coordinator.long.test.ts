@@ -1,4 +1,4 @@
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { afterEach, describe, expect, it } from 'vitest';
 import { counters, dump } from './counters.ts';
 import { closeWorlds, World } from './world.ts';

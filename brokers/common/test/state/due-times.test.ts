@@ -1,5 +1,5 @@
 import { noopMetrics, silentLogger } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Coordinator } from '../../src/state/coordinator.ts';
 import { DueTimes } from '../../src/state/due-times.ts';

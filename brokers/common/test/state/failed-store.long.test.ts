@@ -1,5 +1,6 @@
-import { encodeBatch, noopMetrics, silentLogger, sleep } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { encodeBatch, noopMetrics, silentLogger } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { TwoStores } from '../../../../core/test/storage/two-stores.ts';
 // otherwise it is loaded on first use, in real time, while the virtual clock runs on

@@ -1,5 +1,5 @@
 import { RobustError, StorageError, silentLogger, systemClock, systemRandom } from '@robustmq/core';
-import { LocalNodes } from '@robustmq/core/testing';
+import { LocalNodes } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { Lanes } from '../../src/state/lanes.ts';
 

@@ -1,5 +1,5 @@
 import { encodeBatch } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, it } from 'vitest';
 import { load } from '../../src/state/load.ts';
 import { FakeStorage } from '../fake-storage.ts';

@@ -1,4 +1,5 @@
-import { isTransactional, readHeader, StorageError, systemClock } from '@robustmq/core';
+import { readHeader, StorageError, systemClock } from '@robustmq/core';
+import { isTransactional } from '@robustmq/core/internal/batch';
 
 /** A clock that runs 100 times faster. */
 export const fastClock = {

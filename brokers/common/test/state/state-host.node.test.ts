@@ -1,5 +1,5 @@
-import { silentLogger, systemClock, unreadMetrics } from '@robustmq/core';
-import { LocalNodes } from '@robustmq/core/testing';
+import { noopMetrics, silentLogger, systemClock } from '@robustmq/core';
+import { LocalNodes } from '@robustmq/core/internal/testing';
 import { afterEach, expect, test } from 'vitest';
 import { StateHost } from '../../src/state/state-host.ts';
 import { valueService } from '../../src/state/values.ts';
@@ -19,7 +19,7 @@ async function cluster() {
   const { storage } = (await new World().host()).node;
   const links = new LocalNodes(systemClock);
   const start = (id, overrides = {}) => {
-    const options = { storage, clock: systemClock, logger: silentLogger, metrics: unreadMetrics, ...overrides };
+    const options = { storage, clock: systemClock, logger: silentLogger, metrics: noopMetrics, ...overrides };
     const host = new StateHost('__transactions', counters, { ...options, node: { id }, nodes: links.of(id) });
     hosts.push(host);
     return host;

@@ -1,5 +1,5 @@
 import { readHeader, StorageError, silentLogger, systemClock } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { afterEach, expect, it } from 'vitest';
 import { openNode } from '../../../../core/test/storage/harness.ts';
 import { withNotes } from '../../src/state/target-notes.ts';

@@ -1,5 +1,5 @@
-import { isVisibleToReaders, nextOffset } from '@robustmq/core';
-import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
+import { decodeRecords, forEachBatch, nextOffset } from '@robustmq/core';
+import { isVisibleToReaders } from '@robustmq/core/internal/shard';
 
 /** The keys that readers see in each shard, once every transaction has ended. */
 export async function visibleKeys(shards) {

@@ -1,5 +1,4 @@
-import { SCRAM_ITERATIONS } from '@robustmq/broker-common';
-import { keysOfSalted } from '@robustmq/broker-common/internal';
+import { keysOfSalted, SCRAM_ITERATIONS } from '@robustmq/broker-common/internal/access';
 import type { AccessControl, ScramKeys, ScramMechanism } from '@robustmq/core';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';

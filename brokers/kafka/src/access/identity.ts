@@ -1,4 +1,4 @@
-import { isScramMechanism, ScramError, ScramExchange } from '@robustmq/broker-common';
+import { isScramMechanism, ScramError, ScramExchange } from '@robustmq/broker-common/internal/access';
 import type { Authenticator, Clock, Login, Principal, QuotaMeter, QuotaUse, Random } from '@robustmq/core';
 
 /** The supported SASL mechanisms, in the order in which clients should prefer them. */

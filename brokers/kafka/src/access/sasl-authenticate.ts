@@ -1,4 +1,4 @@
-import { retryUntil } from '@robustmq/broker-common/internal';
+import { retryUntil } from '@robustmq/broker-common/internal/runtime';
 import { type Api, defineApi } from '../api/api.ts';
 import { ERRORS } from '../error-codes.ts';
 import { saslAuthenticateSchema } from '../schema/sasl-authenticate.ts';

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { withSharing } from '@robustmq/broker-common/internal';
+import { withSharing } from '@robustmq/broker-common/internal/topics';
 import type { Topic, TopicOverrides } from '@robustmq/core';
 import { MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';

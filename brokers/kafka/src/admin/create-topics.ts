@@ -1,7 +1,6 @@
-import { topicInTenant } from '@robustmq/broker-common';
-import { createTopicFor } from '@robustmq/broker-common/internal';
+import { createTopicFor, topicInTenant } from '@robustmq/broker-common/internal/topics';
 import { isStorageError, type Topic, type TopicOverrides } from '@robustmq/core';
-import { isShardLimitError } from '@robustmq/core/internal';
+import { isShardLimitError } from '@robustmq/core/internal/topics';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';

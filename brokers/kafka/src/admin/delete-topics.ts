@@ -1,5 +1,6 @@
 import { isStorageError } from '@robustmq/core';
-import { settlesWithin, tableSettingsOf } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
+import { tableSettingsOf } from '@robustmq/core/internal/settings';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { outcomeOf } from '../api/outcome.ts';

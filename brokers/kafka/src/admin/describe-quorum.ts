@@ -1,5 +1,5 @@
 import type { MetaQuorum, MetaQuorumMember } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
 import { ERRORS } from '../error-codes.ts';

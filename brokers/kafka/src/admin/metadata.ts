@@ -1,6 +1,6 @@
-import { filteredName, topicInTenant } from '@robustmq/broker-common';
+import { filteredName, topicInTenant } from '@robustmq/broker-common/internal/topics';
 import type { Topic } from '@robustmq/core';
-import { isReserved } from '@robustmq/core/internal';
+import { isReserved } from '@robustmq/core/internal/mirror';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, NO_RESPONSE, type RequestContext } from '../api/api.ts';
 import { authorizedOperations } from '../api/authorized-operations.ts';
 import { autoCreate } from '../api/changes.ts';

@@ -1,5 +1,6 @@
-import { topicInTenant } from '@robustmq/broker-common';
-import { flatName, type Topic } from '@robustmq/core';
+import { topicInTenant } from '@robustmq/broker-common/internal/topics';
+import type { Topic } from '@robustmq/core';
+import { flatName } from '@robustmq/core/internal/topics';
 import type { RequestContext } from '../api/api.ts';
 
 /**

@@ -1,15 +1,10 @@
 /** The configs that only a mirror is told: what a standby cluster needs, and Kafka has no name for. */
-import { leavesMqttName, NO_MQTT_NAME } from '@robustmq/broker-common/internal';
+import { leavesMqttName } from '@robustmq/broker-common/internal/topics';
 import type { Topic } from '@robustmq/core';
-import {
-  claimAnnotations,
-  holdAnnotations,
-  holdOn,
-  isHeldByQueue,
-  mirrorsOf,
-  valueAt,
-  wouldAllow,
-} from '@robustmq/core/internal';
+import { claimAnnotations, NO_MQTT_NAME } from '@robustmq/core/internal/archive';
+import { wouldAllow } from '@robustmq/core/internal/broker';
+import { mirrorsOf } from '@robustmq/core/internal/mirror';
+import { getTopicHold, holdAnnotations, isHeldByQueue, valueAt } from '@robustmq/core/internal/settings';
 import type { RequestContext } from '../api/api.ts';
 import { MIRROR_CLIENT_ID } from '../fetch/for-mirror.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
@@ -83,7 +78,7 @@ export function isTrustedMirror({ clientId, services, principal }: RequestContex
 }
 
 function annotationsOf(topic: Topic): Readonly<Record<string, string | null>> {
-  const hold = holdOn(topic);
+  const hold = getTopicHold(topic);
   return {
     ...Object.fromEntries(Object.entries(topic.annotations ?? {}).filter(([name]) => !LOCAL_ANNOTATION.test(name))),
     ...(leavesMqttName(topic) && NO_MQTT_NAME),

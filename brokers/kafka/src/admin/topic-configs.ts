@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { capMessageBytes, requestedMessageBytes } from '@robustmq/broker-common/internal';
+import { capMessageBytes, requestedMessageBytes } from '@robustmq/broker-common/internal/runtime';
 import type { StorageAdapter, Topic, TopicOverrides, TopicSettings } from '@robustmq/core';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { CONFIG_TYPES, type ConfigType, listFrom } from './config-value.ts';

@@ -1,9 +1,8 @@
 /** What Metadata and DescribeTopicPartitions report about topics. */
 
-import { filteredName, topicInTenant } from '@robustmq/broker-common';
-import { createTopicFor } from '@robustmq/broker-common/internal';
+import { createTopicFor, filteredName, topicInTenant } from '@robustmq/broker-common/internal/topics';
 import { isStorageError, type Topic } from '@robustmq/core';
-import { isShardLimitError } from '@robustmq/core/internal';
+import { isShardLimitError } from '@robustmq/core/internal/topics';
 import type { RequestContext } from '../api/api.ts';
 import { authorizedOperations, visibleName } from '../api/authorized-operations.ts';
 import { isFailure } from '../api/partition.ts';

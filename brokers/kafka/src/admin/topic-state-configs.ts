@@ -1,14 +1,9 @@
-import { CatchAllNames } from '@robustmq/broker-common/internal';
+import { CatchAllNames } from '@robustmq/broker-common/internal/topics';
 import type { Operation, Topic } from '@robustmq/core';
-import {
-  errorMessage,
-  holdOn,
-  queueOfSeparateTopic,
-  SEPARATE_QUEUE_PREFIX,
-  selects,
-  servicesOf,
-  wouldAllow,
-} from '@robustmq/core/internal';
+import { wouldAllow } from '@robustmq/core/internal/broker';
+import { selects } from '@robustmq/core/internal/mirror';
+import { errorMessage, servicesOf } from '@robustmq/core/internal/runtime';
+import { getTopicHold, queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from '@robustmq/core/internal/settings';
 import type { RequestContext } from '../api/api.ts';
 import { logOf } from '../mirror/compare/partition.ts';
 import { findTopicState, floorsOf, QUEUES, STATE_RECORDS, type TopicState } from '../mirror/compare/topic-state.ts';
@@ -70,7 +65,8 @@ async function patternsOfHiddenQueues(patterns: readonly string[], context: Requ
 
 /** The name of the queue in a separate or derived topic. A derived topic has it only in its hold. */
 function queueOf(topic: Topic): string | undefined {
-  if (topic.name.startsWith(DERIVED_QUEUE_PREFIX)) return holdOn(topic)?.name.match(/^the AMQP \w+ '(.*)'$/s)?.[1];
+  if (topic.name.startsWith(DERIVED_QUEUE_PREFIX))
+    return getTopicHold(topic)?.name.match(/^the AMQP \w+ '(.*)'$/s)?.[1];
   return queueOfSeparateTopic(topic.name, { annotations: topic.annotations ?? {} });
 }
 

@@ -1,4 +1,5 @@
-import type { Logger, Pace, Principal } from '@robustmq/core';
+import type { Logger, Principal } from '@robustmq/core';
+import type { Pace } from '@robustmq/core/internal/runtime';
 import type { Identity } from '../access/identity.ts';
 import type { RecentFetches } from '../fetch/recent-fetches.ts';
 import type { OffsetResets } from '../groups/offset-resets.ts';

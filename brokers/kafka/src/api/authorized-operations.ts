@@ -1,5 +1,5 @@
 import type { Operation, Resource, Topic } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+import { wouldAllow } from '@robustmq/core/internal/broker';
 import { clientName } from '../tenant.ts';
 import type { RequestContext } from './api.ts';
 

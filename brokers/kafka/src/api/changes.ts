@@ -1,5 +1,4 @@
-import { topicInTenant } from '@robustmq/broker-common';
-import { autoCreateTopic } from '@robustmq/broker-common/internal';
+import { autoCreateTopic, topicInTenant } from '@robustmq/broker-common/internal/topics';
 import type { Operation, Resource, Topic } from '@robustmq/core';
 import type { RequestContext } from './api.ts';
 

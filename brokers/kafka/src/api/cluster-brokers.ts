@@ -1,4 +1,4 @@
-import { isWildcardHost } from '@robustmq/broker-common';
+import { isWildcardHost } from '@robustmq/broker-common/internal/net';
 import type { StorageAdapter } from '@robustmq/core';
 import type { Endpoint } from '../services.ts';
 import type { RequestContext } from './api.ts';

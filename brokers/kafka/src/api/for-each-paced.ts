@@ -1,4 +1,4 @@
-import type { Pace } from '@robustmq/core';
+import type { Pace } from '@robustmq/core/internal/runtime';
 
 /**
  * Visits the items in order, in time slices. `visit` gets `state` so that it need not be a closure, and may return how

@@ -1,6 +1,7 @@
-import { filteredName } from '@robustmq/broker-common';
-import type { Operation, Pace, Shard, Topic } from '@robustmq/core';
-import { isOpeningHere } from '@robustmq/core/internal';
+import { filteredName } from '@robustmq/broker-common/internal/topics';
+import type { Operation, Shard, Topic } from '@robustmq/core';
+import type { Pace } from '@robustmq/core/internal/runtime';
+import { isOpeningHere } from '@robustmq/core/internal/shard';
 import { isFiltered } from '../filtered/filtered-topics.ts';
 import { isView } from '../filtered/topic-view.ts';
 import { findOffsetsTopic } from '../offsets-topic/offsets-topic.ts';

@@ -1,7 +1,8 @@
-import { type HostOptions, Queues, StateHost } from '@robustmq/broker-common';
-import { openWhenUsed } from '@robustmq/broker-common/internal';
+import { Queues } from '@robustmq/broker-common/internal/queue';
+import { type HostOptions, openWhenUsed, StateHost } from '@robustmq/broker-common/internal/state';
 import type { Timer } from '@robustmq/core';
-import { Readers, servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import type { GroupCommand } from '../groups/commands.ts';
 import { groupMachine } from '../groups/group-machine.ts';

@@ -1,5 +1,5 @@
 /** Helpers shared by the record formats of `__groups` and `__transactions`. */
-import { SEPARATOR } from '@robustmq/broker-common/internal';
+import { SEPARATOR } from '@robustmq/broker-common/internal/state';
 
 /** Limited because the id is part of every key. */
 const MAX_ID_BYTES = 500;

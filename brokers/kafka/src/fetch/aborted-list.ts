@@ -1,5 +1,5 @@
-import { type AbortedTransaction, forEachBatch, isControl } from '@robustmq/core';
-import { AbortedIndex } from '@robustmq/core/internal';
+import { type AbortedTransaction, forEachBatch } from '@robustmq/core';
+import { AbortedIndex, isControl } from '@robustmq/core/internal/batch';
 
 /**
  * The aborted transactions that have records in a response, in the order in which it reaches them. kafkajs takes only

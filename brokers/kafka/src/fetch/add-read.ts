@@ -1,6 +1,7 @@
 /** Adds a partition's read to a round of a Fetch request. */
 import { forEachBatch, type Isolation, type Shard, type ShardRead } from '@robustmq/core';
-import { type Allocate, readRecent } from '@robustmq/core/internal';
+import type { Allocate } from '@robustmq/core/internal/engine';
+import { readRecent } from '@robustmq/core/internal/shard';
 import type { RequestContext } from '../api/api.ts';
 import { checkKnownEpochs } from './fetch-epochs.ts';
 import { mustRespond, type PartitionFetch } from './partition-fetch.ts';

@@ -1,4 +1,4 @@
-import type { Steps } from '@robustmq/broker-common/internal';
+import type { Steps } from '@robustmq/broker-common/internal/net';
 import type { Topic } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 import { forEachPaced } from '../api/for-each-paced.ts';

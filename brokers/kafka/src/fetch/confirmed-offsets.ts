@@ -1,5 +1,5 @@
 import { type Shard, type ShardOffsets, StorageError } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { RequestContext } from '../api/api.ts';
 
 /**

@@ -3,9 +3,8 @@
  * one, which ends with it. Clients start a new session after any disconnect, and no other client can use it.
  * A client without sessions gets one without an id, so that it too pays little for its idle partitions.
  */
-import { runSteps, type Steps } from '@robustmq/broker-common/internal';
-import type { MemoryShare, Pace } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal';
+import { runSteps, type Steps } from '@robustmq/broker-common/internal/net';
+import { Condition, type MemoryShare, type Pace } from '@robustmq/core/internal/runtime';
 import type { RequestContext } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';

@@ -1,6 +1,6 @@
-import type { ShardOffsets } from '@robustmq/core';
-import { forEachBatch, nextOffset } from '@robustmq/core/batch';
-import { type Arrival, arrivalsOf, gapsIfOpen, knownRetainedFrom, unmarkedAborts } from '@robustmq/core/internal';
+import { forEachBatch, nextOffset, type ShardOffsets } from '@robustmq/core';
+import { arrivalsOf, unmarkedAborts } from '@robustmq/core/internal/mirror';
+import { type Arrival, gapsIfOpen, knownRetainedFrom } from '@robustmq/core/internal/shard';
 import { failure } from '../storage-errors.ts';
 import type { PartitionFetch } from './partition-fetch.ts';
 import { skipMarker } from './skip-marker.ts';

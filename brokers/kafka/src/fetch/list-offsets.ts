@@ -1,5 +1,5 @@
 import type { Shard } from '@robustmq/core';
-import { knownRetainedFrom, logStartIfOpening } from '@robustmq/core/internal';
+import { knownRetainedFrom, logStartIfOpening } from '@robustmq/core/internal/shard';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { byPartition, isFailure, shardFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';

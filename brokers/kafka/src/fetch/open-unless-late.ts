@@ -1,5 +1,6 @@
 import { type Shard, StorageError } from '@robustmq/core';
-import { offsetsIfOpen, readWithDeadline } from '@robustmq/core/internal';
+import { readWithDeadline } from '@robustmq/core/internal/cluster';
+import { offsetsIfOpen } from '@robustmq/core/internal/shard';
 import type { RequestContext } from '../api/api.ts';
 
 /**

@@ -1,6 +1,7 @@
-import type { Steps } from '@robustmq/broker-common/internal';
-import type { Isolation, Pace, ShardOffsets } from '@robustmq/core';
-import { offsetsIfIdle, ShardWatch } from '@robustmq/core/internal';
+import type { Steps } from '@robustmq/broker-common/internal/net';
+import type { Isolation, ShardOffsets } from '@robustmq/core';
+import type { Pace } from '@robustmq/core/internal/runtime';
+import { offsetsIfIdle, ShardWatch } from '@robustmq/core/internal/shard';
 import { forEachPaced } from '../api/for-each-paced.ts';
 import {
   FetchedPartition,

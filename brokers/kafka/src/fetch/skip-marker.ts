@@ -1,4 +1,5 @@
-import { type BatchHeader, encodeBatch, isControl, patchOffsetAndEpoch } from '@robustmq/core';
+import { type BatchHeader, encodeBatch, patchOffsetAndEpoch } from '@robustmq/core';
+import { isControl } from '@robustmq/core/internal/batch';
 
 /**
  * The first Fetch version that is sent skip markers. Some clients that use older versions (kafka-go's Reader) pass

@@ -1,6 +1,6 @@
 /** Reads the partitions of a Fetch request that memory cannot serve. */
 import { type Isolation, isStorageError, type Shard, type ShardRead } from '@robustmq/core';
-import { instanceAt, offsetsIfOpen } from '@robustmq/core/internal';
+import { instanceAt, offsetsIfOpen } from '@robustmq/core/internal/shard';
 import type { RequestContext } from '../api/api.ts';
 import type { FilteredRead } from '../filtered/filtered-read.ts';
 import { failureOf, isStoreDown } from '../storage-errors.ts';

@@ -1,5 +1,5 @@
 import type { Isolation, Shard } from '@robustmq/core';
-import type { ShardWatch } from '@robustmq/core/internal';
+import type { ShardWatch } from '@robustmq/core/internal/shard';
 import type { RequestContext } from '../api/api.ts';
 
 export interface WaitPosition {

@@ -1,5 +1,4 @@
-import type { RecordCursor } from '@robustmq/core';
-import { filterRecords } from '@robustmq/core/internal';
+import { filterRecords, type RecordCursor } from '@robustmq/core/internal/batch';
 import type { RequestContext } from '../api/api.ts';
 import { OffsetsTranslation } from '../offsets-topic/translation.ts';
 import { isFiltered } from './filtered-topics.ts';

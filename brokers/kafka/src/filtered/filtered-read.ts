@@ -1,5 +1,4 @@
-import { batchesIn, openBatch } from '@robustmq/broker-common';
-import { omissionsIn } from '@robustmq/broker-common/internal';
+import { batchesIn, omissionsIn, openBatch } from '@robustmq/broker-common/internal/log';
 import {
   type BatchHeader,
   type Isolation,

@@ -6,11 +6,12 @@
  */
 
 import { hash } from 'node:crypto';
-import { filteredName, RecordFilter } from '@robustmq/broker-common';
-import { otherNodeIds, valueService } from '@robustmq/broker-common/internal';
+import { otherNodeIds } from '@robustmq/broker-common/internal/net';
+import { valueService } from '@robustmq/broker-common/internal/state';
+import { filteredName, RecordFilter } from '@robustmq/broker-common/internal/topics';
 import type { Nodes, RobustError, StorageAdapter, Topic } from '@robustmq/core';
-import type { Service } from '@robustmq/core/internal';
-import { lruCache } from '@robustmq/core/internal';
+import type { Service } from '@robustmq/core/internal/cluster';
+import { lruCache } from '@robustmq/core/internal/runtime';
 import { findOffsetsTopic } from '../offsets-topic/offsets-topic.ts';
 import { readUuid } from '../wire/uuid.ts';
 import { isView, type TopicView } from './topic-view.ts';

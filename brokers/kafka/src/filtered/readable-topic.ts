@@ -1,4 +1,4 @@
-import { filteredName, RecordFilter } from '@robustmq/broker-common';
+import { filteredName, RecordFilter } from '@robustmq/broker-common/internal/topics';
 import { type Operation, RobustError, type Topic } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 import { byName, isFailure, topicFor, topicOrOffsetsFor } from '../api/partition.ts';

@@ -1,4 +1,5 @@
-import type { RecordCursor, Topic } from '@robustmq/core';
+import type { Topic } from '@robustmq/core';
+import type { RecordCursor } from '@robustmq/core/internal/batch';
 
 /** A read-only topic whose partitions and offsets are those of `source`: a filtered topic, or `__consumer_offsets`. */
 export interface TopicView extends Topic {

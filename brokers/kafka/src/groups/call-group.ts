@@ -1,6 +1,6 @@
-import type { StateHost } from '@robustmq/broker-common';
+import type { StateHost } from '@robustmq/broker-common/internal/state';
 import { type Operation, RobustError } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+import { wouldAllow } from '@robustmq/core/internal/broker';
 import type { RequestContext } from '../api/api.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';
 import { validateId } from '../coordinator/records.ts';

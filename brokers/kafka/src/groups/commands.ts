@@ -1,5 +1,5 @@
 /** The commands that the group state machine accepts, and their answers. */
-import type { StateHost } from '@robustmq/broker-common';
+import type { StateHost } from '@robustmq/broker-common/internal/state';
 import type { ErrorName } from '../error-codes.ts';
 import type { ConsumerHeartbeatCommand, DescribedConsumerGroup } from './consumer/commands.ts';
 import type { ConsumerGroupState } from './consumer/consumer-group.ts';

@@ -1,15 +1,15 @@
-import { filteredName, RecordFilter, topicReadAs } from '@robustmq/broker-common';
+import { filteredName, RecordFilter, topicReadAs } from '@robustmq/broker-common/internal/topics';
 import {
   type ConsumerGroup,
   type ConsumerGroupDetails,
   type ConsumerGroups,
   type GroupPosition,
   isStorageError,
-  lagFrom,
   RobustError,
   type StorageAdapter,
 } from '@robustmq/core';
-import { withoutExpired } from '@robustmq/core/internal';
+import { lagFrom } from '@robustmq/core/internal/broker';
+import { withoutExpired } from '@robustmq/core/internal/shard';
 import type { ErrorName } from '../error-codes.ts';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import { OFFSETS_TOPIC, offsetsTopic } from '../offsets-topic/offsets-topic.ts';

@@ -3,7 +3,7 @@
  * fails to process. Instead, the consumer commits that record's offset with `robust.release` or `robust.reject` as its
  * metadata.
  */
-import type { DeadReason } from '@robustmq/broker-common';
+import type { DeadReason } from '@robustmq/broker-common/internal/queue';
 import type { RequestContext } from '../api/api.ts';
 import type { CommitCommand } from './commands.ts';
 

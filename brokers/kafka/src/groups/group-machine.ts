@@ -2,7 +2,7 @@
  * Consumer groups as a pure state machine that turns a command into records and replies. `rebalance.ts` implements the
  * phases of the classic protocol, and each API's logic is next to its handler. `consumer/` has the protocol of KIP-848.
  */
-import type { Machine } from '@robustmq/broker-common';
+import type { Machine } from '@robustmq/broker-common/internal/state';
 import { cleanUp } from './cleanup.ts';
 import type { GroupCommand } from './commands.ts';
 import { classicHeartbeat, classicJoin, classicLeave, classicSync } from './consumer/classic-members.ts';

@@ -1,6 +1,6 @@
 /** Tells AMQP work queues what consumer groups have yet to read. Retention does not wait for groups, as in Kafka. */
 import { RobustError, type StorageAdapter } from '@robustmq/core';
-import type { Claim, ReaderKind } from '@robustmq/core/internal';
+import type { Claim, ReaderKind } from '@robustmq/core/internal/shard';
 import type { GroupCoordinator, ListCommand, ListedGroup } from './commands.ts';
 
 export function groupReaders(groups: GroupCoordinator, storage: StorageAdapter): ReaderKind {

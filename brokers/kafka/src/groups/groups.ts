@@ -1,4 +1,4 @@
-import { DueTimes, type StateRecord } from '@robustmq/broker-common';
+import { DueTimes, type StateRecord } from '@robustmq/broker-common/internal/state';
 import { Group } from './members.ts';
 import { PendingOffsets } from './pending-offsets.ts';
 import { readRecord } from './records.ts';

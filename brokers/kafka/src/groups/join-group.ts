@@ -1,4 +1,4 @@
-import { unpooledCopy } from '@robustmq/core/internal';
+import { unpooledCopy } from '@robustmq/core/internal/runtime';
 import { type Api, defineApi } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';

@@ -1,4 +1,4 @@
-import { wouldAllow } from '@robustmq/core/internal';
+import { wouldAllow } from '@robustmq/core/internal/broker';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';

@@ -1,5 +1,5 @@
 import type { Operation } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+import { wouldAllow } from '@robustmq/core/internal/broker';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { byName, isFailure } from '../api/partition.ts';

@@ -1,4 +1,4 @@
-import { type LRUCache, lruCache } from '@robustmq/core/internal';
+import { type LRUCache, lruCache } from '@robustmq/core/internal/runtime';
 import type { Position } from './records.ts';
 
 const PROGRESS_INTERVAL_MS = 60_000;

@@ -1,5 +1,7 @@
 /** Committed offsets: who may commit them and when they are deleted. */
-import { filteredName, type StateRecord } from '@robustmq/broker-common';
+
+import type { StateRecord } from '@robustmq/broker-common/internal/state';
+import { filteredName } from '@robustmq/broker-common/internal/topics';
 import type { ErrorName } from '../error-codes.ts';
 import type { CommitCommand, FetchedOffset, MemberOffsetsCommand, OffsetsCommand } from './commands.ts';
 import { commitRefusal, epochRefusal } from './consumer/offset-access.ts';

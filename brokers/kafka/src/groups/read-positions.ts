@@ -1,4 +1,4 @@
-import { filteredName } from '@robustmq/broker-common';
+import { filteredName } from '@robustmq/broker-common/internal/topics';
 import type { ReadPosition, ReadTopic } from './commands.ts';
 import { CONSUMER, subscribedTopics } from './consumer-protocol.ts';
 import type { Group } from './members.ts';

@@ -6,8 +6,8 @@
  *     CompletingRebalance -> Stable                              the leader sent the assignment
  *     PreparingRebalance -> Empty                                no members are left
  */
-import type { StateRecord } from '@robustmq/broker-common';
-import { unpooledCopy } from '@robustmq/core/internal';
+import type { StateRecord } from '@robustmq/broker-common/internal/state';
+import { unpooledCopy } from '@robustmq/core/internal/runtime';
 import type { ErrorName } from '../error-codes.ts';
 import { EMPTY_BYTES, type Group, type JoinAnswer, type Member, metadataOf, type SyncAnswer } from './members.ts';
 import { headRecord, memberRecord, type StoredHead } from './records.ts';

@@ -8,9 +8,8 @@
  *     e group, producer id          the producer's latest transaction that ended in this group
  */
 
-import type { StateRecord } from '@robustmq/broker-common';
-import { keyOf, SEPARATOR, unknownRecord } from '@robustmq/broker-common/internal';
-import { type RowCodec, rowCodec } from '@robustmq/core';
+import { keyOf, SEPARATOR, type StateRecord, unknownRecord } from '@robustmq/broker-common/internal/state';
+import { type RowCodec, rowCodec } from '@robustmq/core/internal/meta';
 import { expectNumbers } from '../coordinator/records.ts';
 import type { ConsumerMember } from './consumer/consumer-group.ts';
 

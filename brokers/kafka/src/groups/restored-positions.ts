@@ -1,5 +1,5 @@
 /** Gives a restored topic the positions that groups had in its original. */
-import { SEPARATOR } from '@robustmq/broker-common/internal';
+import { SEPARATOR } from '@robustmq/broker-common/internal/state';
 import { type Clock, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
 import { LocalGroups } from '../mirror/local-groups.ts';
 import { splitIntoSteps } from './offset-commit.ts';

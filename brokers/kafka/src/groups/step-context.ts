@@ -1,7 +1,7 @@
-import { type Answer, answerTo, type Reply, type StateRecord, type Step } from '@robustmq/broker-common';
+import { type Answer, answerTo, type Reply, type StateRecord, type Step } from '@robustmq/broker-common/internal/state';
 import { DEFAULT_SETTINGS, type KafkaSettings } from '../settings.ts';
 
-export type { Answer as Out, Reply } from '@robustmq/broker-common';
+export type { Answer as Out, Reply } from '@robustmq/broker-common/internal/state';
 
 export type GroupSettings = Pick<
   KafkaSettings,

@@ -1,4 +1,4 @@
-/** The mirror and its way to store positions, which the server loads only if they are used. Not public API. */
+/** Mirrors, and what a restore does to groups and transactions. The server loads it on demand. Not public API. */
 
 export { isPositionIn, restorePositions } from '../groups/restored-positions.ts';
 export type { Answer, Finding } from '../mirror/findings.ts';
@@ -16,3 +16,4 @@ export type {
   Selection,
   SourceStatus,
 } from '../mirror/status.ts';
+export { abortIfOngoing } from '../transactions/restored.ts';

@@ -1,4 +1,5 @@
-import { sleep, type Topic } from '@robustmq/core';
+import type { Topic } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import type { CommittedOffset } from '../groups/records.ts';
 import { reasonOf } from './errors.ts';
 import type { Finding } from './findings.ts';

@@ -7,7 +7,8 @@ import {
   StorageError,
   type Topic,
 } from '@robustmq/core';
-import { type Mirrors, settlesWithin } from '@robustmq/core/internal';
+import type { Mirrors } from '@robustmq/core/internal/mirror';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { EngineBudgets } from './engine-budgets.ts';
 import { NoAnswer } from './errors.ts';
 import type { Finding } from './findings.ts';

@@ -1,5 +1,4 @@
-import type { MemoryShare } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal';
+import { Condition, type MemoryShare } from '@robustmq/core/internal/runtime';
 
 /** Core admits a copy while this much is in flight, even with the lowest `shardWindowBytes`. */
 const MAX_BYTES = 4 * 1024 * 1024;

@@ -1,6 +1,8 @@
-import { leavesMqttName, NO_MQTT_NAME } from '@robustmq/broker-common/internal';
+import { leavesMqttName } from '@robustmq/broker-common/internal/topics';
 import { isStorageError } from '@robustmq/core';
-import { type SourceConfig, selects } from '@robustmq/core/internal';
+import { NO_MQTT_NAME } from '@robustmq/core/internal/archive';
+import { selects } from '@robustmq/core/internal/mirror';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { ERRORS } from '../error-codes.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { checkErrorCode } from './client/errors.ts';

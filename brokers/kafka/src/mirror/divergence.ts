@@ -1,7 +1,6 @@
 /** Checks that the source's log still continues the copy. */
-import type { Shard } from '@robustmq/core';
-import { type BatchHeader, nextOffset, readHeader } from '@robustmq/core/batch';
-import { tableSettingsOf } from '@robustmq/core/internal';
+import { type BatchHeader, nextOffset, readHeader, type Shard } from '@robustmq/core';
+import { tableSettingsOf } from '@robustmq/core/internal/settings';
 import { sourceUnavailable } from './client/errors.ts';
 import { CannotFollow } from './errors.ts';
 import { contradicts, lastBatchOf } from './fetched-batches.ts';

@@ -1,5 +1,4 @@
-import { MemoryShare } from '@robustmq/core';
-import { Semaphore } from '@robustmq/core/internal';
+import { MemoryShare, Semaphore } from '@robustmq/core/internal/runtime';
 
 const MAX_OPENING_SHARDS = 32;
 

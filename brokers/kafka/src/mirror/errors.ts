@@ -1,5 +1,6 @@
-import { isStorageError, messageWithHint, RobustError, type Topic } from '@robustmq/core';
-import { errorMessage, type MirrorStop, type SkippedRange } from '@robustmq/core/internal';
+import { isStorageError, RobustError, type Topic } from '@robustmq/core';
+import type { MirrorStop, SkippedRange } from '@robustmq/core/internal/mirror';
+import { errorMessage, messageWithHint } from '@robustmq/core/internal/runtime';
 import type { StopCause } from './status.ts';
 
 const START_OVER = 'To keep its records here, promote it by force. Otherwise delete the topic here to copy it again';

@@ -1,19 +1,18 @@
 import { isDeepStrictEqual } from 'node:util';
-import { isStorageError, type Shard } from '@robustmq/core';
+import { forEachBatch, isStorageError, nextOffset, readHeader, type Shard, type StoredRecord } from '@robustmq/core';
 import {
   BATCH_LOG_OVERHEAD,
   BATCH_MAGIC,
+  convertMessages,
+  DecodeYielder,
   decodeRecordsAsync,
-  forEachBatch,
+  endingOf,
   hasDeleteHorizon,
   int32At,
   int64At,
   isControl,
-  nextOffset,
-  readHeader,
-  type StoredRecord,
-} from '@robustmq/core/batch';
-import { convertMessages, DecodeYielder, endingOf, withSafeTimestamps } from '@robustmq/core/internal';
+  withSafeTimestamps,
+} from '@robustmq/core/internal/batch';
 import { isSkipMarker } from '../fetch/skip-marker.ts';
 
 const LENGTH_AT = 8;

@@ -1,4 +1,4 @@
-import { type MemoryShare, sleep } from '@robustmq/core';
+import { type MemoryShare, sleep } from '@robustmq/core/internal/runtime';
 import { ERRORS } from '../error-codes.ts';
 import type { SourceResponse } from './client/apis.ts';
 import { checkErrorCode } from './client/errors.ts';

@@ -1,5 +1,6 @@
-import { readHeader, type Shard, sleep } from '@robustmq/core';
-import { Backoff, Condition, type MirrorPosition } from '@robustmq/core/internal';
+import { readHeader, type Shard } from '@robustmq/core';
+import type { MirrorPosition } from '@robustmq/core/internal/mirror';
+import { Backoff, Condition, sleep } from '@robustmq/core/internal/runtime';
 import { arrivalsIn, gapsIn } from '../fetch/for-mirror.ts';
 import type { MirrorContext } from './context.ts';
 import { CopyWindow } from './copy-window.ts';

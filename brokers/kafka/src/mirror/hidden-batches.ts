@@ -1,5 +1,5 @@
-import { isControl, isTransactional, nextOffset, readHeader } from '@robustmq/core/batch';
-import { endingOf } from '@robustmq/core/internal';
+import { nextOffset, readHeader } from '@robustmq/core';
+import { endingOf, isControl, isTransactional } from '@robustmq/core/internal/batch';
 import type { SourceRead } from './read-source.ts';
 
 /** The aborted batches of a `read_committed` response and their markers, found as Kafka's consumer does. */

@@ -1,5 +1,5 @@
 import { readHeader, type Shard, type Topic } from '@robustmq/core';
-import type { MirrorPosition } from '@robustmq/core/internal';
+import type { MirrorPosition } from '@robustmq/core/internal/mirror';
 import type { MirrorContext } from './context.ts';
 import type { Fetched } from './fetcher.ts';
 

@@ -1,6 +1,6 @@
 /** Offsets that a source's log lacks. In Redpanda, each transaction begins with one that no fetch returns. */
-import type { Shard } from '@robustmq/core';
-import { isTransactional, nextOffset, patchMaxTimestamp, readHeader, writeCrc } from '@robustmq/core/batch';
+import { nextOffset, readHeader, type Shard } from '@robustmq/core';
+import { isTransactional, patchMaxTimestamp, writeCrc } from '@robustmq/core/internal/batch';
 import { skipMarker } from '../fetch/skip-marker.ts';
 import type { Fetched } from './fetcher.ts';
 

@@ -1,5 +1,6 @@
 import type { Topic } from '@robustmq/core';
-import { Loop, type SourceConfig } from '@robustmq/core/internal';
+import { Loop } from '@robustmq/core/internal/runtime';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
 import type { Comparer } from './compare/comparer.ts';
 import { isResponsible, type MirrorContext } from './context.ts';
 

@@ -1,4 +1,5 @@
-import { type Clock, lagFrom, type ShardOffsets } from '@robustmq/core';
+import type { Clock, ShardOffsets } from '@robustmq/core';
+import { lagFrom } from '@robustmq/core/internal/broker';
 import type { MirroredShardStatus } from './status.ts';
 
 const MAX_SAMPLES = 64;

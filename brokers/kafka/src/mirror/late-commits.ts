@@ -1,5 +1,6 @@
 import type { Topic } from '@robustmq/core';
-import { type SourceConfig, selects } from '@robustmq/core/internal';
+import { selects } from '@robustmq/core/internal/mirror';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { forgottenSourceOffset } from '../stored/forgotten-offsets.ts';
 import type { SourceClient } from './client/source-client.ts';
 import { isResponsible, type MirrorContext } from './context.ts';

@@ -1,6 +1,6 @@
-import { StorageError, type Topic } from '@robustmq/core';
-import { readHeader } from '@robustmq/core/batch';
-import { JSON_CODEC, Service, splitBatch, withoutProducer } from '@robustmq/core/internal';
+import { readHeader, StorageError, type Topic } from '@robustmq/core';
+import { splitBatch, withoutProducer } from '@robustmq/core/internal/batch';
+import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
 import { inTime, type MirrorContext } from './context.ts';
 import { notReady, reasonOf } from './errors.ts';
 import { isProblem } from './findings.ts';

@@ -1,8 +1,8 @@
 /** Reads what the source of a promoted topic has and the topic lacks. */
-import { readSkippingTrimmed } from '@robustmq/broker-common/internal';
-import type { Topic } from '@robustmq/core';
-import { isControl, isTransactional, nextOffset, readHeader } from '@robustmq/core/batch';
-import type { MirrorHead } from '@robustmq/core/internal';
+import { readSkippingTrimmed } from '@robustmq/broker-common/internal/log';
+import { nextOffset, readHeader, type Topic } from '@robustmq/core';
+import { isControl, isTransactional } from '@robustmq/core/internal/batch';
+import type { MirrorHead } from '@robustmq/core/internal/shard';
 import type { SourceClient } from './client/source-client.ts';
 import { inTime, type MirrorContext } from './context.ts';
 import { contradicts, lastBatchOf, type Obstacle } from './fetched-batches.ts';

@@ -1,5 +1,7 @@
 import { readHeader, type Topic } from '@robustmq/core';
-import { type MirrorHead, type SourceConfig, selects } from '@robustmq/core/internal';
+import { selects } from '@robustmq/core/internal/mirror';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
+import type { MirrorHead } from '@robustmq/core/internal/shard';
 import { ERRORS } from '../error-codes.ts';
 import type { SourceClient } from './client/source-client.ts';
 import { isResponsible, type MirrorContext } from './context.ts';

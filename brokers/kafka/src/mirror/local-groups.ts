@@ -1,5 +1,6 @@
 import { type Clock, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
-import { type SourceConfig, servicesOf, settlesWithin } from '@robustmq/core/internal';
+import { servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { Coordinators } from '../coordinator/coordinators.ts';
 import { validateId } from '../coordinator/records.ts';
 import type { ErrorName } from '../error-codes.ts';

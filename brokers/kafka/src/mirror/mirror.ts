@@ -1,6 +1,8 @@
 import { setMaxListeners } from 'node:events';
 import { type Metrics, StorageError, type Topic } from '@robustmq/core';
-import { mirrorsOf, registerPools, type SourceConfig } from '@robustmq/core/internal';
+import { mirrorsOf } from '@robustmq/core/internal/mirror';
+import { registerPools } from '@robustmq/core/internal/runtime';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { Comparer } from './compare/comparer.ts';
 import { summarize } from './compare/summary.ts';
 import { type MirrorContext, mirroredTopic } from './context.ts';

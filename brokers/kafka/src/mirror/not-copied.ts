@@ -1,4 +1,5 @@
-import { ALL_UNCOPIED_STATE, type SourceConfig } from '@robustmq/core/internal';
+import { ALL_UNCOPIED_STATE } from '@robustmq/core/internal/mirror';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { RESOURCE_TYPES } from '../admin/config-resource.ts';
 import { STATE_PREFIX, UNCOPIED_STATE } from '../admin/standby-configs.ts';
 import { ERRORS } from '../error-codes.ts';

@@ -1,7 +1,6 @@
 /** Damaged batches and oversized records. They stop a mirror until an operator skips them. */
-import { isStorageError, type Shard } from '@robustmq/core';
-import { nextOffset, readHeader } from '@robustmq/core/batch';
-import { splitBatch } from '@robustmq/core/internal';
+import { isStorageError, nextOffset, readHeader, type Shard } from '@robustmq/core';
+import { splitBatch } from '@robustmq/core/internal/batch';
 import { CannotFollow } from './errors.ts';
 import type { Obstacle } from './fetched-batches.ts';
 import type { Fetched } from './fetcher.ts';

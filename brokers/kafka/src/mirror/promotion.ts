@@ -1,5 +1,5 @@
 import { isStorageError, type Topic } from '@robustmq/core';
-import { Loop } from '@robustmq/core/internal';
+import { Loop } from '@robustmq/core/internal/runtime';
 import { abortedTransactions } from './compare/aborted-transactions.ts';
 import type { Comparer } from './compare/comparer.ts';
 import { byName, isResponsible, type MirrorContext, mirroredTopic, stillMirrored } from './context.ts';

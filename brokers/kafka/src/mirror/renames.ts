@@ -1,5 +1,6 @@
 import { isStorageError, type Topic } from '@robustmq/core';
-import { Loop, selects } from '@robustmq/core/internal';
+import { selects } from '@robustmq/core/internal/mirror';
+import { Loop } from '@robustmq/core/internal/runtime';
 import type { MirrorContext } from './context.ts';
 import type { Reports } from './reports.ts';
 import type { Source } from './source.ts';

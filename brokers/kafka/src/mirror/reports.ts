@@ -1,5 +1,5 @@
 import type { Topic } from '@robustmq/core';
-import { JSON_CODEC, Service } from '@robustmq/core/internal';
+import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
 import { byName, type MirrorContext, otherNodes } from './context.ts';
 import type { Followers } from './followers.ts';
 import { keyError } from './hole-watch.ts';

@@ -1,5 +1,6 @@
-import { sleep, type Topic } from '@robustmq/core';
-import { JSON_CODEC, Semaphore, Service, settlesWithin } from '@robustmq/core/internal';
+import type { Topic } from '@robustmq/core';
+import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
+import { Semaphore, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import type { MirrorContext } from './context.ts';
 import { reasonOf } from './errors.ts';
 

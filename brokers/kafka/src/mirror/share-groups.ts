@@ -1,5 +1,5 @@
 import type { Topic } from '@robustmq/core';
-import { selects } from '@robustmq/core/internal';
+import { selects } from '@robustmq/core/internal/mirror';
 import { checkErrorCode } from './client/errors.ts';
 import { reasonOf } from './errors.ts';
 import type { Finding } from './findings.ts';

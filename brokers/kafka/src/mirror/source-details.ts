@@ -1,5 +1,7 @@
 /** Reads what a source of ours tells beyond Kafka's configs. See admin/standby-configs.ts. */
-import { holdOn, type SourceDetails, type SourceSettings } from '@robustmq/core/internal';
+
+import type { SourceDetails, SourceSettings } from '@robustmq/core/internal/mirror';
+import { getTopicHold } from '@robustmq/core/internal/settings';
 import {
   ANNOTATION_PREFIX,
   QUEUE_CONFIG,
@@ -52,7 +54,7 @@ function toldSettings(configs: TopicConfigs): SourceSettings {
     else settings[path] = value;
   }
   const annotations = Object.fromEntries(withPrefix(configs, ANNOTATION_PREFIX));
-  const hold = holdOn({ annotations });
+  const hold = getTopicHold({ annotations });
   if (hold !== undefined && !(hold?.isRestored && (hold.from ?? []).every(Number.isSafeInteger)))
     throw new Error("the source's description of its queue is invalid");
   return { ...settings, segment, annotations };

@@ -1,5 +1,7 @@
 import { RobustError, StorageError, type Topic } from '@robustmq/core';
-import { type KeyedLock, type SourceConfig, selects } from '@robustmq/core/internal';
+import { selects } from '@robustmq/core/internal/mirror';
+import type { KeyedLock } from '@robustmq/core/internal/runtime';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { ERRORS } from '../error-codes.ts';
 import { OFFSETS_TOPIC } from '../offsets-topic/offsets-topic.ts';
 import type { SourceResponse } from './client/apis.ts';

@@ -1,5 +1,6 @@
-import { sleep, type Topic } from '@robustmq/core';
-import { KeyedLock, Loop, Semaphore, type SourceConfig } from '@robustmq/core/internal';
+import type { Topic } from '@robustmq/core';
+import { KeyedLock, Loop, Semaphore, sleep } from '@robustmq/core/internal/runtime';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { activeConsumers } from './active-consumers.ts';
 import { SourceClient } from './client/source-client.ts';
 import { comparePositions } from './compare-positions.ts';

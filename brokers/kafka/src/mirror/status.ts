@@ -1,6 +1,6 @@
 /** What the mirror reports and accepts. All of it is plain JSON. */
 
-import type { SkippedRange } from '@robustmq/core/internal';
+import type { SkippedRange } from '@robustmq/core/internal/mirror';
 import type { LogComparison } from './compare/compare-logs.ts';
 import type { Answer, Finding } from './findings.ts';
 

@@ -1,7 +1,8 @@
 /** Which of a source topic's configs become settings here. */
 import type { Topic } from '@robustmq/core';
-import { BATCH_LOG_OVERHEAD } from '@robustmq/core/batch';
-import { type SourceSettings, valueAt } from '@robustmq/core/internal';
+import { BATCH_LOG_OVERHEAD } from '@robustmq/core/internal/batch';
+import type { SourceSettings } from '@robustmq/core/internal/mirror';
+import { valueAt } from '@robustmq/core/internal/settings';
 import { ANNOTATION_PREFIX, RULE_PREFIX, SETTING_PREFIX, STANDBY_SETTINGS } from '../admin/standby-configs.ts';
 import { isSetting, TOPIC_CONFIGS } from '../admin/topic-config-table.ts';
 import { overridesOf, SOURCES, shownValue, topicConfig } from '../admin/topic-configs.ts';

@@ -1,6 +1,6 @@
-import { countWhile, RobustError } from '@robustmq/core';
-import { isControl, isTransactional, nextOffset, readHeader } from '@robustmq/core/batch';
-import type { MirrorPosition } from '@robustmq/core/internal';
+import { countWhile, nextOffset, RobustError, readHeader } from '@robustmq/core';
+import { isControl, isTransactional } from '@robustmq/core/internal/batch';
+import type { MirrorPosition } from '@robustmq/core/internal/mirror';
 import { madeUpCommit } from '../fetch/skip-marker.ts';
 import type { Fetched } from './fetcher.ts';
 import { hiddenBatches } from './hidden-batches.ts';

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { readDirectly } from '@robustmq/core/internal';
+import { readDirectly } from '@robustmq/core/internal/runtime';
 import type { Connection, ConnectionPort } from '../connection.ts';
 import type { Services } from '../services.ts';
 import type { Flushable, TurnWriter } from './turn-writer.ts';

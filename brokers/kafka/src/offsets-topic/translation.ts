@@ -3,9 +3,12 @@
  * timestamp. Records that Kafka has no equivalent for leave gaps, as compaction does. Among them are the offsets of
  * open transactions: the coordinator writes an ordinary commit when the transaction commits.
  */
-import { filteredName, type StateRecord } from '@robustmq/broker-common';
-import { encodeBatch, patchOffsetAndEpoch, type RecordCursor, type RecordToWrite } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+
+import type { StateRecord } from '@robustmq/broker-common/internal/state';
+import { filteredName } from '@robustmq/broker-common/internal/topics';
+import { encodeBatch, patchOffsetAndEpoch, type RecordToWrite } from '@robustmq/core';
+import type { RecordCursor } from '@robustmq/core/internal/batch';
+import { wouldAllow } from '@robustmq/core/internal/broker';
 import type { RequestContext } from '../api/api.ts';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import type { BatchMapper } from '../filtered/topic-view.ts';

@@ -3,13 +3,9 @@
  * message for another topic: the client must be authorized to write to that topic, and the topic must accept the
  * message.
  */
-import {
-  type IntakeRequest,
-  intakeRefusal,
-  parseIntakeRequest,
-  RecordReader,
-  withAuthor,
-} from '@robustmq/broker-common/internal';
+import { type IntakeRequest, parseIntakeRequest, withAuthor } from '@robustmq/broker-common/internal/delayed';
+import { RecordReader } from '@robustmq/broker-common/internal/log';
+import { intakeRefusal } from '@robustmq/broker-common/internal/topics';
 import {
   type DelayedDelivery,
   isStorageError,

@@ -2,12 +2,12 @@ import {
   type CheckedRecord,
   isStorageError,
   type Logger,
-  type RecordCursor,
   type SchemaCheck,
-  SchemaMismatch,
   type Shard,
   type Topic,
 } from '@robustmq/core';
+import type { RecordCursor } from '@robustmq/core/internal/batch';
+import { SchemaMismatch } from '@robustmq/core/internal/broker';
 import type { RequestContext } from '../api/api.ts';
 import { failureOf, type KafkaFailure } from '../storage-errors.ts';
 import { invalidBatch } from './invalid-batch.ts';

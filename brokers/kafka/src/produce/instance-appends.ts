@@ -1,5 +1,5 @@
 import type { Shard } from '@robustmq/core';
-import { backlogOf, hasOtherStores, type InstanceBacklog } from '@robustmq/core/internal';
+import { backlogOf, hasOtherStores, type InstanceBacklog } from '@robustmq/core/internal/cluster';
 import type { RequestContext } from '../api/api.ts';
 import type { WatchedAppends } from '../instance-mix.ts';
 

@@ -1,4 +1,5 @@
-import { checkBatch, isStorageError } from '@robustmq/core';
+import { isStorageError } from '@robustmq/core';
+import { checkBatch } from '@robustmq/core/internal/batch';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 
 /** Distinguishes corruption in transit, which clients retry, from an invalid batch, which they do not. */

@@ -1,4 +1,5 @@
-import { MAX_DECOMPRESSED_BYTES, type Pace, RecordCursor } from '@robustmq/core';
+import { MAX_DECOMPRESSED_BYTES, RecordCursor } from '@robustmq/core/internal/batch';
+import type { Pace } from '@robustmq/core/internal/runtime';
 
 export interface RecordError {
   readonly batchIndex: number;

@@ -1,13 +1,13 @@
 /** Exposes a queue's settings as Kafka group configs. */
 
 import {
+  checkQueueChanges,
   DEFAULT_MAX_DELIVERIES,
   DEFAULT_QUEUE_SETTINGS,
   type QueueChanges,
   type QueueSettings,
-} from '@robustmq/broker-common';
-import { checkQueueChanges } from '@robustmq/broker-common/internal';
-import { errorMessage } from '@robustmq/core/internal';
+} from '@robustmq/broker-common/internal/queue';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { CONFIG_TYPES } from '../admin/config-value.ts';
 import { type ConfigChange, type ShownConfig, SOURCES } from '../admin/topic-configs.ts';
 import type { RequestContext } from '../api/api.ts';

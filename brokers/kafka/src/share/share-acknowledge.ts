@@ -1,5 +1,4 @@
-import type { QueueOutcome, Settlement } from '@robustmq/broker-common';
-import { WINDOW_SIZE } from '@robustmq/broker-common/internal';
+import { type QueueOutcome, type Settlement, WINDOW_SIZE } from '@robustmq/broker-common/internal/queue';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { outcomeOf } from '../api/outcome.ts';
 import { byPartition, isFailure, topicFor } from '../api/partition.ts';

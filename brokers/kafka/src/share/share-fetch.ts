@@ -1,4 +1,4 @@
-import type { Received } from '@robustmq/broker-common';
+import type { Received } from '@robustmq/broker-common/internal/queue';
 import type { Shard } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { outcomeOf } from '../api/outcome.ts';

@@ -1,4 +1,4 @@
-import { unknownQueue } from '@robustmq/broker-common/internal';
+import { unknownQueue } from '@robustmq/broker-common/internal/queue';
 import type { Topic } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { authorizedOperations } from '../api/authorized-operations.ts';

@@ -1,4 +1,4 @@
-import { filteredName } from '@robustmq/broker-common';
+import { filteredName } from '@robustmq/broker-common/internal/topics';
 import type { Topic } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { outcomeOf } from '../api/outcome.ts';

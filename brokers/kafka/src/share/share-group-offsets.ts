@@ -1,7 +1,6 @@
 /** The share group offsets that `kafka-share-groups.sh` shows, resets and deletes. */
 
-import type { QueuePosition } from '@robustmq/broker-common';
-import { backlogsAt, unknownQueue } from '@robustmq/broker-common/internal';
+import { backlogsAt, type QueuePosition, unknownQueue } from '@robustmq/broker-common/internal/queue';
 import type { Topic } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';

@@ -1,4 +1,4 @@
-import { trustedTime } from '@robustmq/core';
+import { trustedTime } from '@robustmq/core/internal/runtime';
 import { type Api, defineApi } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';

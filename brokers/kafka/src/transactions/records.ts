@@ -4,9 +4,8 @@
  *     t U+0000 transactional id    its producer and its latest transaction
  */
 
-import type { StateRecord } from '@robustmq/broker-common';
-import { keyOf, SEPARATOR, unknownRecord } from '@robustmq/broker-common/internal';
-import { type RowCodec, rowCodec } from '@robustmq/core';
+import { keyOf, SEPARATOR, type StateRecord, unknownRecord } from '@robustmq/broker-common/internal/state';
+import { type RowCodec, rowCodec } from '@robustmq/core/internal/meta';
 import { expectNumbers } from '../coordinator/records.ts';
 
 /** The transaction states, named as in Kafka's tools. */

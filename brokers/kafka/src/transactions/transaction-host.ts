@@ -1,7 +1,9 @@
-import { type HostOptions, StateHost } from '@robustmq/broker-common';
-import { retryUntil } from '@robustmq/broker-common/internal';
-import { type Counter, Pace, type Shard, StorageError } from '@robustmq/core';
-import { hasLostRecordsBetween, type LinksOf, linkParticipants, settlesWithin } from '@robustmq/core/internal';
+import { retryUntil } from '@robustmq/broker-common/internal/runtime';
+import { type HostOptions, StateHost } from '@robustmq/broker-common/internal/state';
+import { type Counter, type Shard, StorageError } from '@robustmq/core';
+import { type LinksOf, linkParticipants } from '@robustmq/core/internal/archive';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
+import { hasLostRecordsBetween } from '@robustmq/core/internal/topics';
 import type { ErrorName } from '../error-codes.ts';
 import type { EndOffsetsCommand, GroupCommand } from '../groups/commands.ts';
 import { DEFAULT_SETTINGS, type KafkaSettings } from '../settings.ts';

@@ -10,7 +10,7 @@ import {
   type Reply,
   type StateRecord,
   type Step,
-} from '@robustmq/broker-common';
+} from '@robustmq/broker-common/internal/state';
 import type { ErrorName } from '../error-codes.ts';
 import { type Participants, type Producer, readRecord, type Transaction, transactionRecord } from './records.ts';
 import {

@@ -1,4 +1,4 @@
-import { int32At, int64At } from '@robustmq/core/internal';
+import { int32At, int64At } from '@robustmq/core/internal/batch';
 import { malformed } from '../errors.ts';
 import { SYNC_LIMIT_EXCEEDED, weightOf } from './sync-limit.ts';
 import { readUuid } from './uuid.ts';

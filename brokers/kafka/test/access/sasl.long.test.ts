@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
-import { Access } from '@robustmq/broker-common';
+import { Access } from '@robustmq/broker-common/internal/access';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { Kafka, logLevel } from 'kafkajs';

@@ -1,4 +1,5 @@
-import { STORAGE_CODES, StorageError } from '@robustmq/core';
+import { StorageError } from '@robustmq/core';
+import { STORAGE_CODES } from '@robustmq/core/internal/runtime';
 import { describe, expect, it } from 'vitest';
 import { ERRORS } from '../../src/error-codes.ts';
 import { STORAGE_TO_KAFKA } from '../../src/storage-errors.ts';

@@ -1,5 +1,5 @@
 import { encodeBatch } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import filterAbortedMessages from 'kafkajs/src/consumer/filterAbortedMessages.js';
 import { expect, test } from 'vitest';
 import { encodeEnd } from '../../../../core/src/batch/transactions/control-batch.ts';

@@ -1,5 +1,5 @@
 import { encodeBatch, StorageError } from '@robustmq/core';
-import type { VirtualClock } from '@robustmq/core/testing';
+import type { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, it } from 'vitest';
 import { ERRORS } from '../../src/error-codes.ts';
 import { makeBatch } from '../support/batch.ts';

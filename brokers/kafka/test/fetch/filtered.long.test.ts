@@ -1,5 +1,6 @@
-import { CODECS, decodeRecords, encodeBatch, forEachBatch, isControl, type Storage, systemClock } from '@robustmq/core';
-import { LocalNodes } from '@robustmq/core/testing';
+import { decodeRecords, encodeBatch, forEachBatch, type Storage, systemClock } from '@robustmq/core';
+import { CODECS, isControl } from '@robustmq/core/internal/batch';
+import { LocalNodes } from '@robustmq/core/internal/testing';
 import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';

@@ -6,15 +6,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Consumer } from '@platformatic/kafka';
-import {
-  type EngineInstance,
-  type Meta,
-  restoreArchive,
-  type Storage,
-  systemClock,
-  systemRandom,
-} from '@robustmq/core';
-import { folderOf, restoreSnapshot, takeSnapshot } from '@robustmq/core/snapshot';
+import { type Meta, type Storage, systemClock, systemRandom } from '@robustmq/core';
+import { restoreArchive } from '@robustmq/core/internal/archive';
+import type { EngineInstance } from '@robustmq/core/internal/engine';
+import { folderOf, restoreSnapshot, takeSnapshot } from '@robustmq/core/internal/snapshot';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, type TestContext, test, vi } from 'vitest';
 import { OWNERS, ownerCodec, shardName } from '../../../../core/src/membership/rows.ts';

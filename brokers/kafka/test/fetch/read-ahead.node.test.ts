@@ -1,5 +1,5 @@
 import type { Shard, Storage } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { openNode } from '../../../../core/test/storage/harness.ts';
 import { ERRORS } from '../../src/error-codes.ts';

@@ -1,4 +1,4 @@
-import type { Step } from '@robustmq/broker-common';
+import type { Step } from '@robustmq/broker-common/internal/state';
 import type { ErrorName } from '../../src/error-codes.ts';
 import type { GroupCommand, JoinCommand } from '../../src/groups/commands.ts';
 import { groupMachine } from '../../src/groups/group-machine.ts';

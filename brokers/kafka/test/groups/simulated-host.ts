@@ -2,8 +2,8 @@
  * Runs the group state machine on a virtual clock, behind a host that takes a moment to make records durable and is
  * occasionally replaced.
  */
-import type { Step } from '@robustmq/broker-common';
-import { SeededRandom } from '@robustmq/core/testing';
+import type { Step } from '@robustmq/broker-common/internal/state';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import type { GroupCommand } from '../../src/groups/commands.ts';
 import { groupMachine } from '../../src/groups/group-machine.ts';
 import type { Groups } from '../../src/groups/groups.ts';

@@ -1,7 +1,7 @@
-import { encodeBatch, Pace, patchOffsetAndEpoch } from '@robustmq/core';
-import { nextOffset, RecordCursor, readHeader } from '@robustmq/core/batch';
-import { filterRecords } from '@robustmq/core/internal';
-import { VirtualClock } from '@robustmq/core/testing';
+import { encodeBatch, nextOffset, patchOffsetAndEpoch, readHeader } from '@robustmq/core';
+import { filterRecords, RecordCursor } from '@robustmq/core/internal/batch';
+import { Pace } from '@robustmq/core/internal/runtime';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { compareLogs } from '../../src/mirror/compare/compare-logs.ts';

@@ -1,4 +1,4 @@
-import { Semaphore } from '@robustmq/core/internal';
+import { Semaphore } from '@robustmq/core/internal/runtime';
 import { expect, onTestFinished } from 'vitest';
 import { decodeResponse } from '../support/core-client.ts';
 import { RawClient } from '../support/raw-client.ts';

@@ -1,5 +1,5 @@
 import { systemClock, systemRandom } from '@robustmq/core';
-import { mirrorsOf } from '@robustmq/core/internal';
+import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { SourceClient } from '../../src/mirror/client/source-client.ts';
 import { copyPositions } from '../../src/mirror/groups.ts';

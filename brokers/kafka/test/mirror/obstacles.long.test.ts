@@ -1,4 +1,5 @@
-import { mirrorsOf, splitBatch } from '@robustmq/core/internal';
+import { splitBatch } from '@robustmq/core/internal/batch';
+import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { expect, test, vi } from 'vitest';
 import { at, committedOf, marker, mirrorOn } from '../../../../core/test/mirror/source-log.ts';
 import { message } from './raw-records.ts';

@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib';
-import { checkBatch, systemClock } from '@robustmq/core';
+import { systemClock } from '@robustmq/core';
+import { checkBatch } from '@robustmq/core/internal/batch';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { upkeep } from '../../../../core/src/shard/upkeep/upkeep.ts';

@@ -1,4 +1,4 @@
-import { mirrorsOf } from '@robustmq/core/internal';
+import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { commitOffsets } from '../../../../test/support/commit-offsets.ts';
 import { Source } from '../../src/mirror/source.ts';

@@ -1,6 +1,7 @@
 /** Encodes what our own code cannot: old message formats, and timestamps of 64 bits. */
 import { crc32 } from 'node:zlib';
-import { forEachBatch, isLogAppendTime, packBatch, RecordCursor, readHeader, writeCrc } from '@robustmq/core/batch';
+import { forEachBatch, readHeader } from '@robustmq/core';
+import { isLogAppendTime, packBatch, RecordCursor, writeCrc } from '@robustmq/core/internal/batch';
 import { compress } from '../../../../core/src/batch/codec/codec.ts';
 import { at } from '../../../../core/test/mirror/source-log.ts';
 

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { nextOffset, readHeader } from '@robustmq/core/batch';
+import { nextOffset, readHeader } from '@robustmq/core';
 import { onTestFinished } from 'vitest';
 import { encodeResponse, readRequestHeader } from '../../src/messages.ts';
 import { SOURCE_APIS } from '../../src/mirror/client/apis.ts';

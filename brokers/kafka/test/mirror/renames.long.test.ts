@@ -1,5 +1,5 @@
 import { systemClock } from '@robustmq/core';
-import { LocalNodes } from '@robustmq/core/testing';
+import { LocalNodes } from '@robustmq/core/internal/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
 import { Reports } from '../../src/mirror/reports.ts';

@@ -1,5 +1,6 @@
 import { systemClock } from '@robustmq/core';
-import { holdAnnotations, holdOn, mirrorsOf } from '@robustmq/core/internal';
+import { mirrorsOf } from '@robustmq/core/internal/mirror';
+import { getTopicHold, holdAnnotations } from '@robustmq/core/internal/settings';
 import { expect, test } from 'vitest';
 import { upkeep } from '../../../../core/src/shard/upkeep/upkeep.ts';
 import { batch } from '../../../../core/test/storage/harness.ts';
@@ -76,7 +77,7 @@ test('settings and annotations follow the source, and its stores are listed', as
 test("a queue's mirror keeps what waits, and drops what the source has finished", async () => {
   const { source, target, mirror } = await following();
   await source.storage.alterTopic('t', { annotations: holdAnnotations({ id: 'q', name: 'q' }) });
-  await expect.poll(() => holdOn(target.storage.topic('t'))).toBeDefined();
+  await expect.poll(() => getTopicHold(target.storage.topic('t'))).toBeDefined();
   await source.shard('t').trim(1);
   await expect.poll(() => target.records('t')).toEqual([['1:b', '2:c']]);
   await target.storage.alterTopic('t', { retention: { ms: 0 } });
@@ -88,14 +89,14 @@ test("a queue's mirror keeps what waits, and drops what the source has finished"
   await mirrorsOf(target.storage).followLogStart(target.shard('t'), 2);
   await mirror.promote(['t'], { force: true });
   expect(await target.records('t')).toEqual([['1:b', '2:c']]);
-  expect(holdOn(target.storage.topic('t')).from).toEqual([2]);
+  expect(getTopicHold(target.storage.topic('t')).from).toEqual([2]);
 });
 
 test('a source that does not tell its settings is named, and its queues are inferred', async () => {
   const authorizer = { authorize: (_, operation, { type }) => type !== 'cluster' || operation !== 'describe' };
   const { source, target, mirror } = await following({ context: { authorizer } });
   await source.storage.alterTopic('t', { retention: { ms: -1, bytes: -1 }, messageTtlMs: -1, deadLetterTopic: 'd' });
-  await expect.poll(() => holdOn(target.storage.topic('t'))?.isRestored).toBe(true);
+  await expect.poll(() => getTopicHold(target.storage.topic('t'))?.isRestored).toBe(true);
   await mirror.reaches('t', { settingsNotTaken: [{ name: expect.stringContaining('deadLetterTopic') }] });
   expect((await mirror.status()).sources[0].notCopied).toContain('any users');
   // it only looks like a queue's topic: the source has no progress for it, so only the groups are in doubt

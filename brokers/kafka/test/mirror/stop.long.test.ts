@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { mirrorsOf } from '@robustmq/core/internal';
+import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { expect, test, vi } from 'vitest';
 import { following, Side, startMirror } from './sides.ts';
 

@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { mirrorsOf } from '@robustmq/core/internal';
+import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { expect, test, vi } from 'vitest';
 import { at, committedOf, marker, mirrorOn } from '../../../../core/test/mirror/source-log.ts';
 import { Side, startMirror, transactional } from './sides.ts';

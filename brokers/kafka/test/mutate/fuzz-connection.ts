@@ -1,4 +1,4 @@
-import { ClientLog, LogLimit } from '@robustmq/broker-common';
+import { ClientLog, LogLimit } from '@robustmq/broker-common/internal/net';
 import type { Logger } from '@robustmq/core';
 import { Identity } from '../../src/access/identity.ts';
 import { Connection, type ConnectionPort, type ConnectionServices } from '../../src/connection.ts';

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { type Logger, type Storage, systemClock } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { openNode } from '../../../../core/test/storage/harness.ts';
 import type { ConnectionServices } from '../../src/connection.ts';
 import { CoreClient, framed, settled } from '../support/core-client.ts';

@@ -1,4 +1,5 @@
-import { type Counter, type Logger, MemoryShare, type Metrics, noopMetrics } from '@robustmq/core';
+import { type Counter, type Logger, type Metrics, noopMetrics } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { KafkaSettings } from '../../src/index.ts';
 import { makeBatch } from '../support/batch.ts';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { FramePool, readDirectly } from '@robustmq/core/internal';
-import { SeededRandom } from '@robustmq/core/testing';
+import { FramePool, readDirectly } from '@robustmq/core/internal/runtime';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { afterEach, expect, it } from 'vitest';
 import { seed } from '../../../../test/support/seeds.ts';
 import { Frames } from '../../src/frames.ts';

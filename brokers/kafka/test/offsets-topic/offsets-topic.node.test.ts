@@ -1,5 +1,6 @@
-import { shardOf } from '@robustmq/broker-common';
-import { decodeRecords, forEachBatch, isControl, systemClock } from '@robustmq/core';
+import { shardOf } from '@robustmq/broker-common/internal/topics';
+import { decodeRecords, forEachBatch, systemClock } from '@robustmq/core';
+import { isControl } from '@robustmq/core/internal/batch';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { upkeep } from '../../../../core/src/shard/upkeep/upkeep.ts';
 import { openNode } from '../../../../core/test/storage/harness.ts';

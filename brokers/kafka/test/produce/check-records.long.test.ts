@@ -1,5 +1,6 @@
-import { CODECS, checkBatch, decodeRecords, encodeBatch, writeCrc } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { decodeRecords, encodeBatch } from '@robustmq/core';
+import { CODECS, checkBatch, writeCrc } from '@robustmq/core/internal/batch';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { compressFrameSync } from 'lz4-napi';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { openNode } from '../../../../core/test/storage/harness.ts';

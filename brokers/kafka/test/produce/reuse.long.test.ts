@@ -1,7 +1,6 @@
-import { StorageError } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { encodeBatch, StorageError } from '@robustmq/core';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, it, vi } from 'vitest';
-import { encodeBatch } from '../../../../core/src/index.ts';
 import { openNode, readAll } from '../../../../core/test/storage/harness.ts';
 import { seed } from '../../../../test/support/seeds.ts';
 import { CoreClient, settled } from '../support/core-client.ts';

@@ -1,6 +1,7 @@
-import { type Codec, encodeBatch, MemoryShare, type RecordTimes, type Storage, writeCrc } from '@robustmq/core';
-import { validateRecordTimes } from '@robustmq/core/internal';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { type Codec, encodeBatch, type Storage } from '@robustmq/core';
+import { type RecordTimes, validateRecordTimes, writeCrc } from '@robustmq/core/internal/batch';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { openNode, readAll } from '../../../../core/test/storage/harness.ts';
 import { ERRORS } from '../../src/error-codes.ts';

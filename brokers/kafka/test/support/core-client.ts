@@ -1,16 +1,15 @@
-import { ClientLog, LogLimit } from '@robustmq/broker-common';
+import { ClientLog, LogLimit } from '@robustmq/broker-common/internal/net';
 import {
   type BrokerContext,
   type Clock,
   type Logger,
-  MemoryShare,
   noopMetrics,
   type StorageAdapter,
   silentLogger,
   systemRandom,
 } from '@robustmq/core';
-import { FramePool } from '@robustmq/core/internal';
-import { VirtualClock } from '@robustmq/core/testing';
+import { FramePool, MemoryShare } from '@robustmq/core/internal/runtime';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { FakeStorage } from '../../../common/test/fake-storage.ts';
 import { Identity } from '../../src/access/identity.ts';
 import { apis } from '../../src/api/registry.ts';

@@ -1,16 +1,17 @@
 import {
   type Broker,
   type BrokerContext,
-  MemoryShare,
   noopMetrics,
   type StorageAdapter,
   silentLogger,
   systemClock,
   systemRandom,
 } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
 import { openNode } from '../../../../core/test/storage/harness.ts';
 import { FakeStorage } from '../../../common/test/fake-storage.ts';
-import kafka, { DEFAULT_SETTINGS, type KafkaSettings } from '../../src/index.ts';
+import kafka from '../../src/index.ts';
+import { DEFAULT_SETTINGS, type KafkaSettings } from '../../src/settings.ts';
 
 export interface RunningBroker<S extends StorageAdapter> {
   readonly broker: Broker;

@@ -1,4 +1,5 @@
-import { decodeRecords, encodeBatch, forEachBatch, isVisibleToReaders } from '@robustmq/core';
+import { decodeRecords, encodeBatch, forEachBatch } from '@robustmq/core';
+import { isVisibleToReaders } from '@robustmq/core/internal/shard';
 import { ERRORS } from '../../src/error-codes.ts';
 import { produceTo } from '../support/requests.ts';
 

@@ -1,4 +1,5 @@
-import { StorageError, sleep, systemClock } from '@robustmq/core';
+import { StorageError, systemClock } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { memberClock } from '../../../../core/test/cluster/member-clock.ts';
 import { openNode } from '../../../../core/test/storage/harness.ts';

@@ -1,5 +1,5 @@
-import { lagFrom, type Shard, type StorageAdapter } from '@robustmq/core';
-import { isHeldTopic } from '@robustmq/core/internal';
+import type { Shard, StorageAdapter } from '@robustmq/core';
+import { isHeldTopic, lagFrom } from '@robustmq/core/internal/broker';
 import { shardAt } from '../session/persistent-session.ts';
 import type { StoredShardOffset } from '../session/records.ts';
 import type { LocalClient } from './local-client.ts';

@@ -1,4 +1,4 @@
-import { type Reader, setReaderHolds } from '@robustmq/broker-common/internal';
+import { type Reader, setReaderHolds } from '@robustmq/broker-common/internal/log';
 import type { BrokerContext, Shard } from '@robustmq/core';
 import type { BridgeSettings } from './settings.ts';
 

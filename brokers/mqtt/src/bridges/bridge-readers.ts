@@ -1,6 +1,6 @@
 /** Tells core what bridges are owed. That follows from their stored sessions, so a bridge need not be running. */
 import type { Counter } from '@robustmq/core';
-import type { Claim, Question, ReaderKind } from '@robustmq/core/internal';
+import type { Claim, Question, ReaderKind } from '@robustmq/core/internal/shard';
 import type { SessionClaim } from '../session/owed/session-claim.ts';
 import type { SessionReaders } from '../session/owed/session-readers.ts';
 

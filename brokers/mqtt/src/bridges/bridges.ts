@@ -1,26 +1,20 @@
 import { crc32 } from 'node:zlib';
-import { ClientLog, LogLimit, type Message } from '@robustmq/broker-common';
-import { clientSecureContext, reachableNodes, setReaderHolds } from '@robustmq/broker-common/internal';
+import { setReaderHolds } from '@robustmq/broker-common/internal/log';
+import type { Message } from '@robustmq/broker-common/internal/mqtt';
+import { ClientLog, clientSecureContext, LogLimit, reachableNodes } from '@robustmq/broker-common/internal/net';
 import {
+  type BridgeInfo,
   type BrokerContext,
-  deletionTime,
   isStorageError,
   type Logger,
   RobustError,
   type SessionInfo,
 } from '@robustmq/core';
-import {
-  type BridgeInfo,
-  Condition,
-  FirstCluster,
-  heldTopicOf,
-  JSON_CODEC,
-  Loop,
-  Readers,
-  Service,
-  servicesOf,
-  settlesWithin,
-} from '@robustmq/core/internal';
+import { heldTopicOf } from '@robustmq/core/internal/broker';
+import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
+import { FirstCluster } from '@robustmq/core/internal/recovery';
+import { Condition, deletionTime, Loop, servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import type { ConnectionServices } from '../connection.ts';
 import type { SessionReaders } from '../session/owed/session-readers.ts';
 import type { MqttSettings } from '../settings.ts';

@@ -1,4 +1,4 @@
-import { hasWildcard, topicFilterProblem } from '@robustmq/broker-common';
+import { hasWildcard, topicFilterProblem } from '@robustmq/broker-common/internal/topics';
 import { RobustError } from '@robustmq/core';
 import { FORBIDDEN_CHARACTERS } from '../codec/byte-reader.ts';
 import type { BridgeSettings, BridgeTopic } from './settings.ts';

@@ -1,4 +1,4 @@
-import { LogLimit } from '@robustmq/broker-common';
+import { LogLimit } from '@robustmq/broker-common/internal/net';
 import type { Clock, Counter, Logger, Metrics } from '@robustmq/core';
 
 export type Direction = 'in' | 'out';

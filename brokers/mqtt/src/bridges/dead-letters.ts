@@ -1,26 +1,21 @@
 import { hash } from 'node:crypto';
-import {
-  type Message,
-  recordsAt,
-  type TopicMapping,
-  TopicRouter,
-  toDeadLetter,
-  toRecord,
-} from '@robustmq/broker-common';
-import { appendWhenReady, BRIDGE_DEAD_LETTER_PREFIX, validateRecord } from '@robustmq/broker-common/internal';
+import { appendWhenReady, recordsAt } from '@robustmq/broker-common/internal/log';
+import { type Message, type TopicMapping, TopicRouter, toRecord } from '@robustmq/broker-common/internal/mqtt';
+import { toDeadLetter } from '@robustmq/broker-common/internal/queue';
+import { validateRecord } from '@robustmq/broker-common/internal/state';
+import { BRIDGE_DEAD_LETTER_PREFIX } from '@robustmq/broker-common/internal/topics';
 import {
   type BrokerContext,
   encodeBatch,
   isStorageError,
-  NO_ARCHIVE,
   type RecordToWrite,
   type Shard,
   type StorageAdapter,
-  sleep,
   type Topic,
   type TopicOverrides,
 } from '@robustmq/core';
-import { Condition, errorMessage, lruCache } from '@robustmq/core/internal';
+import { Condition, errorMessage, lruCache, sleep } from '@robustmq/core/internal/runtime';
+import { NO_ARCHIVE } from '@robustmq/core/internal/topics';
 import type { ShardOffset } from '../fanout/shared-group.ts';
 import { isServerOnly } from '../handlers/publish.ts';
 import type { MqttSettings } from '../settings.ts';

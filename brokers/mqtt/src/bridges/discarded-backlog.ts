@@ -1,7 +1,10 @@
 /** Counts the backlog that a bridge gives up because its rules were edited. */
-import { filterCovers, fromRecord, type TopicMapping } from '@robustmq/broker-common';
-import { RecordReader, readSkippingTrimmed } from '@robustmq/broker-common/internal';
-import { type BrokerContext, Pace, type Shard, type StoredRecord } from '@robustmq/core';
+
+import { RecordReader, readSkippingTrimmed } from '@robustmq/broker-common/internal/log';
+import { fromRecord, type TopicMapping } from '@robustmq/broker-common/internal/mqtt';
+import { filterCovers } from '@robustmq/broker-common/internal/topics';
+import type { BrokerContext, Shard, StoredRecord } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { shardAt } from '../session/persistent-session.ts';
 import type { StoredFilter, StoredShardOffset } from '../session/records.ts';
 import type { MqttSettings } from '../settings.ts';

@@ -1,4 +1,4 @@
-import { filterCovers } from '@robustmq/broker-common';
+import { filterCovers } from '@robustmq/broker-common/internal/topics';
 import type { StoredFilter } from '../session/records.ts';
 import type { Filters } from './topic-rules.ts';
 

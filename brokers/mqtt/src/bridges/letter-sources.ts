@@ -1,7 +1,7 @@
-import { recordsAt } from '@robustmq/broker-common';
-import { retryUntil } from '@robustmq/broker-common/internal';
+import { recordsAt } from '@robustmq/broker-common/internal/log';
+import { retryUntil } from '@robustmq/broker-common/internal/runtime';
 import { type Clock, isStorageError, type Shard, type StoredRecord } from '@robustmq/core';
-import { lruCache } from '@robustmq/core/internal';
+import { lruCache } from '@robustmq/core/internal/runtime';
 
 /** `toDeadLetter` makes this header from the history's `source`. */
 const SOURCE_HEADER = 'robust.dead.source';

@@ -1,7 +1,10 @@
 import { Duplex } from 'node:stream';
-import { ANONYMOUS, type ClientLog, type Message, type TopicMapping } from '@robustmq/broker-common';
+import type { Message, TopicMapping } from '@robustmq/broker-common/internal/mqtt';
+import type { ClientLog } from '@robustmq/broker-common/internal/net';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
 import { type Clock, isStorageError, type Principal, type RobustError, type Shard } from '@robustmq/core';
-import { Condition, isShardLimitError, lruCache } from '@robustmq/core/internal';
+import { Condition, lruCache } from '@robustmq/core/internal/runtime';
+import { isShardLimitError } from '@robustmq/core/internal/topics';
 import { encodePacket, type Outgoing } from '../codec/packet/packet.ts';
 import { REASON } from '../codec/reason-codes.ts';
 import { Connection, type ConnectionServices } from '../connection.ts';

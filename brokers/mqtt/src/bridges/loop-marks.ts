@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import type { UserProperty } from '@robustmq/broker-common';
+import type { UserProperty } from '@robustmq/broker-common/internal/mqtt';
 
 const PROPERTY = 'robust.bridge';
 /** Ends a loop in which the name changes on each round, for example because a prefix is added again. */

@@ -1,4 +1,4 @@
-import { hasWildcard } from '@robustmq/broker-common';
+import { hasWildcard } from '@robustmq/broker-common/internal/topics';
 import type { ConnectionServices } from '../connection.ts';
 import { targetName } from '../delayed.ts';
 import type { BridgeSettings, BridgeTopic } from './settings.ts';

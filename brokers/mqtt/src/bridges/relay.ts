@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import type { Timer } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal';
+import { Condition } from '@robustmq/core/internal/runtime';
 import type { Connack } from '../codec/packet/connack.ts';
 import type { Version } from '../codec/packet/connect.ts';
 import { encodePacket } from '../codec/packet/packet.ts';

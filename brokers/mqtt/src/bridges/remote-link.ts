@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
-import { ClientSocket } from '@robustmq/broker-common/internal';
+import { ClientSocket } from '@robustmq/broker-common/internal/net';
 import type { Clock, Timer } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { Framer } from '../codec/framer.ts';
 import type { Version } from '../codec/packet/connect.ts';
 import { writePacket } from '../codec/packet/packet.ts';

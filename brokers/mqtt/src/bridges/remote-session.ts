@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
-import { sleep, type Timer } from '@robustmq/core';
-import { Backoff, Condition, errorMessage } from '@robustmq/core/internal';
+import type { Timer } from '@robustmq/core';
+import { Backoff, Condition, errorMessage, sleep } from '@robustmq/core/internal/runtime';
 import type { Connack } from '../codec/packet/connack.ts';
 import { REASON } from '../codec/reason-codes.ts';
 import { FAILURE } from '../session/session.ts';

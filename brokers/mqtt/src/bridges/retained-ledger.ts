@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
-import { filterMatches, type Message } from '@robustmq/broker-common';
+import type { Message } from '@robustmq/broker-common/internal/mqtt';
+import { filterMatches } from '@robustmq/broker-common/internal/topics';
 import type { Version } from '../codec/packet/connect.ts';
 import type { Publish } from '../codec/packet/publish.ts';
 import { isLoopMark } from './loop-marks.ts';

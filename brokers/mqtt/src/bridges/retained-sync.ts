@@ -1,5 +1,6 @@
-import type { Message } from '@robustmq/broker-common';
-import { Pace, type Shard, sleep } from '@robustmq/core';
+import type { Message } from '@robustmq/broker-common/internal/mqtt';
+import type { Shard } from '@robustmq/core';
+import { Pace, sleep } from '@robustmq/core/internal/runtime';
 import { shardAt } from '../session/persistent-session.ts';
 import { EMPTY_PUBLISH } from './client-codec.ts';
 import type { HoldOptions } from './held/options.ts';

@@ -1,6 +1,6 @@
-import type { QoS } from '@robustmq/broker-common';
-import { type Meta, type MetaEntry, type Random, type RowCodec, rowCodec } from '@robustmq/core';
-import { rowsOf } from '@robustmq/core/internal';
+import type { QoS } from '@robustmq/broker-common/internal/mqtt';
+import type { Meta, MetaEntry, Random } from '@robustmq/core';
+import { type RowCodec, rowCodec, rowsOf } from '@robustmq/core/internal/meta';
 
 const PREFIX = 'bridges/';
 

@@ -1,7 +1,7 @@
-import { LogLimit, type Message, type TopicMapping } from '@robustmq/broker-common';
-import { dial } from '@robustmq/broker-common/internal';
-import { type BrokerContext, type Logger, type Shard, sleep } from '@robustmq/core';
-import { Backoff, errorMessage, settlesWithin } from '@robustmq/core/internal';
+import type { Message, TopicMapping } from '@robustmq/broker-common/internal/mqtt';
+import { dial, LogLimit } from '@robustmq/broker-common/internal/net';
+import type { BrokerContext, Logger, Shard } from '@robustmq/core';
+import { Backoff, errorMessage, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import type { Connack } from '../codec/packet/connack.ts';
 import type { MqttSettings } from '../settings.ts';
 import { Backlog } from './backlog.ts';

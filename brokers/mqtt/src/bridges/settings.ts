@@ -1,6 +1,6 @@
-import type { QoS } from '@robustmq/broker-common';
+import type { QoS } from '@robustmq/broker-common/internal/mqtt';
 import type { JsonSchema } from '@robustmq/core';
-import { CLIENT_TLS_SCHEMA } from '@robustmq/core/internal';
+import { CLIENT_TLS_SCHEMA } from '@robustmq/core/internal/settings';
 
 /** One of `brokers.mqtt.bridges`. The names follow mosquitto's. */
 export interface BridgeSettings {

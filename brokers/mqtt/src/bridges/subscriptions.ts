@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { filterMatches, filtersMeet } from '@robustmq/broker-common';
+import { filterMatches, filtersMeet } from '@robustmq/broker-common/internal/topics';
 import type { Publish } from '../codec/packet/publish.ts';
 import type { Filters } from './topic-rules.ts';
 

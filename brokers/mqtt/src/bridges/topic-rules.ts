@@ -1,4 +1,5 @@
-import { filterCovers, filterMatches, filtersMeet, type QoS, topicNameProblem } from '@robustmq/broker-common';
+import type { QoS } from '@robustmq/broker-common/internal/mqtt';
+import { filterCovers, filterMatches, filtersMeet, topicNameProblem } from '@robustmq/broker-common/internal/topics';
 import type { BridgeTopic } from './settings.ts';
 
 /** The QoS of each subscription, by its filter. */

@@ -1,5 +1,6 @@
-import { topicFilterProblem, topicNameProblem, utf8Text } from '@robustmq/broker-common';
-import { StringCache } from '@robustmq/broker-common/internal';
+import { utf8Text } from '@robustmq/broker-common';
+import { StringCache } from '@robustmq/broker-common/internal/mqtt';
+import { topicFilterProblem, topicNameProblem } from '@robustmq/broker-common/internal/topics';
 import { malformed } from '../errors.ts';
 
 /** Reads the fields of one packet's body. A missing or invalid field makes the packet malformed. */

@@ -1,4 +1,4 @@
-import { otherProtocolHint } from '@robustmq/broker-common';
+import { otherProtocolHint } from '@robustmq/broker-common/internal/net';
 import { malformed, protocolError } from '../errors.ts';
 import { CONNECT_TYPE, MAX_LENGTH_BYTES, remainingLengthError } from './fixed-header.ts';
 

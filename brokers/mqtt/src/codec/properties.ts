@@ -1,5 +1,5 @@
-import type { UserProperty } from '@robustmq/broker-common';
-import { topicNameProblem } from '@robustmq/broker-common';
+import type { UserProperty } from '@robustmq/broker-common/internal/mqtt';
+import { topicNameProblem } from '@robustmq/broker-common/internal/topics';
 import { malformed, protocolError } from '../errors.ts';
 import type { ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';

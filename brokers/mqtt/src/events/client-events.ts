@@ -1,5 +1,5 @@
-import { type BrokerContext, type Counter, Pace } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import type { BrokerContext, Counter } from '@robustmq/core';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import { formatConnectionId, newGatewayId } from '../session/connection-id.ts';
 import type { SubscriptionRequest } from '../session/port.ts';
 import type { MqttSettings } from '../settings.ts';

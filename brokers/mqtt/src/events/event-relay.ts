@@ -1,6 +1,7 @@
-import { otherNodeIds } from '@robustmq/broker-common/internal';
+import { otherNodeIds } from '@robustmq/broker-common/internal/net';
 import type { Clock, Counter, Logger, Nodes, StorageAdapter } from '@robustmq/core';
-import { Condition, JSON_CODEC, Loop, Service } from '@robustmq/core/internal';
+import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
+import { Condition, Loop } from '@robustmq/core/internal/runtime';
 import { type ClientEvent, eventBytes } from './event.ts';
 import { BATCH_BYTES, EventQueue } from './event-queue.ts';
 

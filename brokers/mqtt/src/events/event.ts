@@ -1,5 +1,8 @@
 /** Client events, with the topic names, JSON fields and reason words that EMQX uses. */
-import { filtersMeet, type Message, NO_PROPERTIES, type Peer, topicNameProblem } from '@robustmq/broker-common';
+
+import { type Message, NO_PROPERTIES } from '@robustmq/broker-common/internal/mqtt';
+import type { Peer } from '@robustmq/broker-common/internal/net';
+import { filtersMeet, topicNameProblem } from '@robustmq/broker-common/internal/topics';
 import { REASON } from '../codec/reason-codes.ts';
 import type { SessionEnd, SubscriptionRequest } from '../session/port.ts';
 import type { Client } from '../session/session.ts';

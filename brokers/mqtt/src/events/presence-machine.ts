@@ -2,7 +2,14 @@
  * The state machine of one shard of the presence topic. It is the topic's only writer, so each client's records
  * alternate between `connected` and `disconnected`, in whatever order the events of different nodes arrive.
  */
-import { type Answer, answerTo, type Machine, type Reply, type StateRecord, type Step } from '@robustmq/broker-common';
+import {
+  type Answer,
+  answerTo,
+  type Machine,
+  type Reply,
+  type StateRecord,
+  type Step,
+} from '@robustmq/broker-common/internal/state';
 import type { LiveGatewaysCommand } from '../session/commands.ts';
 import { gatewayOf, nodeOf } from '../session/connection-id.ts';
 import { type ConnectedEvent, disconnectedEvent, type PresenceEvent } from './event.ts';

@@ -1,7 +1,9 @@
-import { StateHost, shardOf } from '@robustmq/broker-common';
-import { openWhenUsed, valueService } from '@robustmq/broker-common/internal';
-import { type BrokerContext, type Counter, Pace, sleep } from '@robustmq/core';
-import { PRESENCE_TOPIC, type Service } from '@robustmq/core/internal';
+import { openWhenUsed, StateHost, valueService } from '@robustmq/broker-common/internal/state';
+import { shardOf } from '@robustmq/broker-common/internal/topics';
+import type { BrokerContext, Counter } from '@robustmq/core';
+import { PRESENCE_TOPIC } from '@robustmq/core/internal/broker';
+import type { Service } from '@robustmq/core/internal/cluster';
+import { Pace, sleep } from '@robustmq/core/internal/runtime';
 import type { LiveGatewaysCommand } from '../session/commands.ts';
 import { gatewayOf, nodeOf } from '../session/connection-id.ts';
 import { OtherGateways } from '../session/other-gateways.ts';

@@ -4,7 +4,9 @@
  * there from the group's last known positions, and skip what the previous host has stored as consumed.
  */
 
-import { mayNameTopic, storedPrincipal, valueService } from '@robustmq/broker-common/internal';
+import { storedPrincipal } from '@robustmq/broker-common/internal/access';
+import { valueService } from '@robustmq/broker-common/internal/state';
+import { mayNameTopic } from '@robustmq/broker-common/internal/topics';
 import {
   type Clock,
   isStorageError,
@@ -14,9 +16,9 @@ import {
   type Shard,
   type StorageAdapter,
   StorageError,
-  sleep,
 } from '@robustmq/core';
-import { type Service, settlesWithin } from '@robustmq/core/internal';
+import type { Service } from '@robustmq/core/internal/cluster';
+import { settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import {
   type GroupRequest,
   type LeaveRequest,

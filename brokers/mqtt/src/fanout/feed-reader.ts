@@ -1,13 +1,9 @@
-import { type Filterable, type Message, secondsLeft, type TailReader } from '@robustmq/broker-common';
-import {
-  fromRecord,
-  omissionsIn,
-  RecordReader,
-  retryUntil,
-  sliceEnd,
-  withExpiry,
-} from '@robustmq/broker-common/internal';
-import { type Counter, deletionTime, isStorageError, Pace, type Shard, type StoredRecord } from '@robustmq/core';
+import { omissionsIn, RecordReader, sliceEnd, type TailReader } from '@robustmq/broker-common/internal/log';
+import { fromRecord, type Message, secondsLeft, withExpiry } from '@robustmq/broker-common/internal/mqtt';
+import { retryUntil } from '@robustmq/broker-common/internal/runtime';
+import type { Filterable } from '@robustmq/broker-common/internal/topics';
+import { type Counter, isStorageError, type Shard, type StoredRecord } from '@robustmq/core';
+import { deletionTime, Pace } from '@robustmq/core/internal/runtime';
 import type { LiveFeedOptions } from './live-feed-options.ts';
 import { RecentReads } from './recent-reads.ts';
 

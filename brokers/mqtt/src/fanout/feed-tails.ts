@@ -1,7 +1,7 @@
-import { hasWildcard, TailReader } from '@robustmq/broker-common';
-import { omissionsIn, shardKey, type TailStart } from '@robustmq/broker-common/internal';
+import { omissionsIn, shardKey, TailReader, type TailStart } from '@robustmq/broker-common/internal/log';
+import { hasWildcard } from '@robustmq/broker-common/internal/topics';
 import type { Shard, StoredRecord, Topic, TopicEvent } from '@robustmq/core';
-import { firstNewOffset } from '@robustmq/core/internal';
+import { firstNewOffset } from '@robustmq/core/internal/topics';
 import type { LiveFeedOptions } from './live-feed-options.ts';
 
 /**

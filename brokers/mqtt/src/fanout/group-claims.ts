@@ -3,8 +3,7 @@
  * before it sends it, and only the first claim succeeds. Claims are dropped once the group's stored progress covers
  * them. Their row has the format of a progress row, so that it expires in the same way.
  */
-import { sleep } from '@robustmq/core';
-import { Backoff } from '@robustmq/core/internal';
+import { Backoff, sleep } from '@robustmq/core/internal/runtime';
 import type { GroupProgress, GroupProgressOptions, GroupProgressStore, Holder } from './group-progress.ts';
 import { type OffsetRange, OffsetRanges } from './offset-ranges.ts';
 import type { ShardOffset } from './shared-group.ts';

@@ -4,18 +4,11 @@
  * loss. Snapshots must leave these rows out (core/src/snapshot/meta-rows.ts).
  */
 
-import { digestOf, shardKey } from '@robustmq/broker-common/internal';
-import {
-  type Clock,
-  type Logger,
-  type Meta,
-  type MetaEntry,
-  type Random,
-  rowCodec,
-  type Shard,
-  type StorageAdapter,
-} from '@robustmq/core';
-import { rowsOf, settlesWithin } from '@robustmq/core/internal';
+import { digestOf } from '@robustmq/broker-common/internal/access';
+import { shardKey } from '@robustmq/broker-common/internal/log';
+import type { Clock, Logger, Meta, MetaEntry, Random, Shard, StorageAdapter } from '@robustmq/core';
+import { rowCodec, rowsOf } from '@robustmq/core/internal/meta';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { type OffsetRange, OffsetRanges } from './offset-ranges.ts';
 
 const PREFIX = 'shared/';

@@ -1,5 +1,5 @@
 import { type Clock, type Principal, type StorageAdapter, StorageError, type Timer, type Topic } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import {
   type LeaveRequest,
   packPositions,

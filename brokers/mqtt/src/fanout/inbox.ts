@@ -1,11 +1,7 @@
-import {
-  type Filterable,
-  filterMatches,
-  type Message,
-  type TailReader,
-  type TopicMapping,
-} from '@robustmq/broker-common';
-import { EMPTY_MAP, type LazyMap, shardKey, withEntry } from '@robustmq/broker-common/internal';
+import { shardKey, type TailReader } from '@robustmq/broker-common/internal/log';
+import type { Message, TopicMapping } from '@robustmq/broker-common/internal/mqtt';
+import { EMPTY_MAP, type LazyMap, withEntry } from '@robustmq/broker-common/internal/runtime';
+import { type Filterable, filterMatches } from '@robustmq/broker-common/internal/topics';
 import type { Counter, Shard } from '@robustmq/core';
 import { CatchUpCursor, type CatchUpStart } from './catch-up-cursor.ts';
 import type { FeedRecord } from './feed-reader.ts';

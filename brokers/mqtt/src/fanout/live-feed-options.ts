@@ -1,4 +1,4 @@
-import type { TopicMapping } from '@robustmq/broker-common';
+import type { TopicMapping } from '@robustmq/broker-common/internal/mqtt';
 import type { BrokerContext, Clock, Logger, Metrics, StorageAdapter } from '@robustmq/core';
 
 export interface LiveFeedOptions {

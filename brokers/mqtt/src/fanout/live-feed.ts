@@ -1,7 +1,9 @@
-import { SubscriptionTrie, type TailReader, type TopicMapping } from '@robustmq/broker-common';
-import { followTopics, offsetAfterTrim, shardKey } from '@robustmq/broker-common/internal';
-import { type Counter, Pace, type Shard, type StoredRecord, sleep } from '@robustmq/core';
-import { firstNewOffset } from '@robustmq/core/internal';
+import { offsetAfterTrim, shardKey, type TailReader } from '@robustmq/broker-common/internal/log';
+import { SubscriptionTrie, type TopicMapping } from '@robustmq/broker-common/internal/mqtt';
+import { followTopics } from '@robustmq/broker-common/internal/topics';
+import type { Counter, Shard, StoredRecord } from '@robustmq/core';
+import { Pace, sleep } from '@robustmq/core/internal/runtime';
+import { firstNewOffset } from '@robustmq/core/internal/topics';
 import { NameIndex } from '../name-index/name-index.ts';
 import { FeedReader, type FeedRecord } from './feed-reader.ts';
 import { FeedTails } from './feed-tails.ts';

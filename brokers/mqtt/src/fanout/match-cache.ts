@@ -1,4 +1,4 @@
-import type { SubscriptionTrie } from '@robustmq/broker-common';
+import type { SubscriptionTrie } from '@robustmq/broker-common/internal/mqtt';
 import type { Inbox } from './inbox.ts';
 import { Match, type Subscription } from './subscription.ts';
 

@@ -1,4 +1,5 @@
-import { type Clock, Pace, type Timer } from '@robustmq/core';
+import type { Clock, Timer } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { GroupProgressStore } from './group-progress.ts';
 import type { SharedGroup } from './shared-group.ts';
 

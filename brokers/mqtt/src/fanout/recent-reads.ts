@@ -1,4 +1,4 @@
-import type { RecordReader } from '@robustmq/broker-common/internal';
+import type { RecordReader } from '@robustmq/broker-common/internal/log';
 import type { Clock, Shard, StoredRecord, Timer } from '@robustmq/core';
 
 const KEEP_MS = 1000;

@@ -1,5 +1,7 @@
-import { murmur2, reachableNodes } from '@robustmq/broker-common/internal';
-import { type Clock, hasRole, type StorageAdapter } from '@robustmq/core';
+import { reachableNodes } from '@robustmq/broker-common/internal/net';
+import { murmur2 } from '@robustmq/broker-common/internal/topics';
+import type { Clock, StorageAdapter } from '@robustmq/core';
+import { hasRole } from '@robustmq/core/internal/broker';
 
 /** How long the list of live nodes is cached. */
 const NODE_LIST_TTL_MS = 200;

@@ -1,5 +1,4 @@
-import type { TailReader } from '@robustmq/broker-common';
-import { type Candidates, countBelow } from '@robustmq/broker-common/internal';
+import { type Candidates, countBelow, type TailReader } from '@robustmq/broker-common/internal/log';
 import type { CatchUpCursor } from './catch-up-cursor.ts';
 import type { Inbox } from './inbox.ts';
 

@@ -1,5 +1,5 @@
-import type { Queues } from '@robustmq/broker-common';
-import { shardKey } from '@robustmq/broker-common/internal';
+import { shardKey } from '@robustmq/broker-common/internal/log';
+import type { Queues } from '@robustmq/broker-common/internal/queue';
 import type { Clock, Principal, Shard, Timer, Topic } from '@robustmq/core';
 import { GroupHistory } from './group-history.ts';
 import type { GroupProgress } from './group-progress.ts';

@@ -1,4 +1,5 @@
-import { type Clock, type Shard, sleep } from '@robustmq/core';
+import type { Clock, Shard } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import type { GroupProgressStore } from './group-progress.ts';
 import type { LiveFeed } from './live-feed.ts';
 import { ProgressSaver } from './progress-saver.ts';

@@ -1,5 +1,7 @@
-import { type Message, SubscriptionTrie, type TailReader } from '@robustmq/broker-common';
-import { type Clock, Pace } from '@robustmq/core';
+import type { TailReader } from '@robustmq/broker-common/internal/log';
+import { type Message, SubscriptionTrie } from '@robustmq/broker-common/internal/mqtt';
+import type { Clock } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { CatchUpCursor } from './catch-up-cursor.ts';
 import type { FeedRecord } from './feed-reader.ts';
 import type { Inbox } from './inbox.ts';

@@ -1,15 +1,9 @@
-import type { TailReader } from '@robustmq/broker-common';
-import { shardKey, startOfEpoch } from '@robustmq/broker-common/internal';
+import { shardKey, startOfEpoch, type TailReader } from '@robustmq/broker-common/internal/log';
 import { isStorageError, type Shard } from '@robustmq/core';
-import {
-  hasOtherStores,
-  isOpeningHere,
-  isRemote,
-  readWithDeadline,
-  STORE_WAITS,
-  sealedEnd,
-  settlesWithin,
-} from '@robustmq/core/internal';
+import { STORE_WAITS } from '@robustmq/core/internal/broker';
+import { hasOtherStores, isRemote, readWithDeadline } from '@robustmq/core/internal/cluster';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
+import { isOpeningHere, sealedEnd } from '@robustmq/core/internal/shard';
 import type { Inbox } from './inbox.ts';
 import type { LiveFeedOptions } from './live-feed-options.ts';
 import type { HistoryStart, StartEpochs } from './subscription.ts';

@@ -1,4 +1,6 @@
-import { type Filterable, type Message, type QoS, RecordFilter, type TailReader } from '@robustmq/broker-common';
+import type { TailReader } from '@robustmq/broker-common/internal/log';
+import type { Message, QoS } from '@robustmq/broker-common/internal/mqtt';
+import { type Filterable, RecordFilter } from '@robustmq/broker-common/internal/topics';
 
 export interface Subscription {
   readonly filter: string;

@@ -1,4 +1,4 @@
-import { withMember } from '@robustmq/broker-common/internal';
+import { withMember } from '@robustmq/broker-common/internal/runtime';
 import type { Connack } from '../codec/packet/connack.ts';
 import type { Connect } from '../codec/packet/connect.ts';
 import type { Properties } from '../codec/properties.ts';

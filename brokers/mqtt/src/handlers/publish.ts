@@ -1,4 +1,4 @@
-import { withEntry, withMember } from '@robustmq/broker-common/internal';
+import { withEntry, withMember } from '@robustmq/broker-common/internal/runtime';
 import type { Publish } from '../codec/packet/publish.ts';
 import { REASON } from '../codec/reason-codes.ts';
 import { protocolError } from '../errors.ts';

@@ -1,4 +1,5 @@
-import { RecordFilter, type UserProperty } from '@robustmq/broker-common';
+import type { UserProperty } from '@robustmq/broker-common/internal/mqtt';
+import { RecordFilter } from '@robustmq/broker-common/internal/topics';
 import { RobustError } from '@robustmq/core';
 import type { Subscribe } from '../codec/packet/subscribe.ts';
 import { REASON } from '../codec/reason-codes.ts';

@@ -6,10 +6,11 @@ import {
   type Shapes,
   shardKey,
   unindexed,
-  valueService,
-} from '@robustmq/broker-common/internal';
-import { type Counter, type Random, type Shard, sleep, systemRandom, type TopicEvent } from '@robustmq/core';
-import { Loop, registerPools, Semaphore, type Service, settlesWithin } from '@robustmq/core/internal';
+} from '@robustmq/broker-common/internal/log';
+import { valueService } from '@robustmq/broker-common/internal/state';
+import { type Counter, type Random, type Shard, systemRandom, type TopicEvent } from '@robustmq/core';
+import type { Service } from '@robustmq/core/internal/cluster';
+import { Loop, registerPools, Semaphore, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import type { LiveFeedOptions } from '../fanout/live-feed-options.ts';
 import { hashPrefixes, prefixesOf } from './prefixes.ts';
 import { WANTED_KEY, type Want, wantedCodec } from './wanted-row.ts';

@@ -3,8 +3,8 @@
  * may leave levels out. Its shape has a bit for each level that it includes: 0b11 for `dev/7`, 0b101 for `dev/+/7`.
  */
 
-import type { NamedTopic, TopicMapping } from '@robustmq/broker-common';
-import type { Query, RuleSet, Shapes } from '@robustmq/broker-common/internal';
+import type { Query, Shapes } from '@robustmq/broker-common/internal/log';
+import type { NamedTopic, RuleSet, TopicMapping } from '@robustmq/broker-common/internal/mqtt';
 
 /** Deeper prefixes are cut to this many levels. */
 const MAX_DEPTH = 8;

@@ -1,5 +1,5 @@
-import { checkedCodec } from '@robustmq/broker-common/internal';
-import type { RowCodec } from '@robustmq/core';
+import { checkedCodec } from '@robustmq/broker-common/internal/state';
+import type { RowCodec } from '@robustmq/core/internal/meta';
 
 export const WANTED_KEY = 'name-index/wanted';
 

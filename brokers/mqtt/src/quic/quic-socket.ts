@@ -1,4 +1,4 @@
-import { ClientSocket, type QuicConnection } from '@robustmq/broker-common/internal';
+import { ClientSocket, type QuicConnection } from '@robustmq/broker-common/internal/net';
 import { CONNECT_TYPE, MAX_LENGTH_BYTES, remainingLengthError } from '../codec/fixed-header.ts';
 import { StreamRoutes } from './stream-routes.ts';
 

@@ -1,5 +1,6 @@
-import { SubscriptionTrie, topicFilterProblem } from '@robustmq/broker-common';
-import type { CorkedWriter, QuicConnection, QuicStream } from '@robustmq/broker-common/internal';
+import { SubscriptionTrie } from '@robustmq/broker-common/internal/mqtt';
+import type { CorkedWriter, QuicConnection, QuicStream } from '@robustmq/broker-common/internal/net';
+import { topicFilterProblem } from '@robustmq/broker-common/internal/topics';
 import type { Incoming, Outgoing } from '../codec/packet/packet.ts';
 import { FAILURE } from '../session/session.ts';
 import { sharedParts } from '../session/shared-filter.ts';

@@ -1,14 +1,7 @@
-import { type KeyIndex, shardOf } from '@robustmq/broker-common';
-import { followTopics, RETAINED_ANNOTATION, waitForTopic } from '@robustmq/broker-common/internal';
-import {
-  isStorageError,
-  type Nodes,
-  type Shard,
-  StorageError,
-  sleep,
-  type Topic,
-  type TopicEvent,
-} from '@robustmq/core';
+import type { KeyIndex } from '@robustmq/broker-common/internal/log';
+import { followTopics, RETAINED_ANNOTATION, shardOf, waitForTopic } from '@robustmq/broker-common/internal/topics';
+import { isStorageError, type Nodes, type Shard, StorageError, type Topic, type TopicEvent } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { type CopyWaitRequest, RemoteCopies } from './remote-copies.ts';
 import { RetainedCopy, type RetainedCopyOptions } from './retained-copy.ts';
 import type { SourceId } from './retained-records.ts';

@@ -1,5 +1,8 @@
 import type { Clock, StorageAdapter, Topic } from '@robustmq/core';
-import { hasOtherStores, isOpeningHere, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
+import { STORE_WAITS } from '@robustmq/core/internal/broker';
+import { hasOtherStores } from '@robustmq/core/internal/cluster';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
+import { isOpeningHere } from '@robustmq/core/internal/shard';
 
 /** Splits a lookup by topic, so that a store that is down delays only its own messages. */
 export interface LookupScope {

@@ -1,6 +1,7 @@
-import { VALUE_CODEC } from '@robustmq/broker-common/internal';
-import { type Clock, type Nodes, type StorageAdapter, sleep, type Topic } from '@robustmq/core';
-import { EMPTY_CODEC, Service } from '@robustmq/core/internal';
+import { VALUE_CODEC } from '@robustmq/broker-common/internal/state';
+import type { Clock, Nodes, StorageAdapter, Topic } from '@robustmq/core';
+import { EMPTY_CODEC, Service } from '@robustmq/core/internal/cluster';
+import { sleep } from '@robustmq/core/internal/runtime';
 
 /**
  * How long to wait for a copy on another node that is lagging, or whose shard of `__retained` is moving between nodes.

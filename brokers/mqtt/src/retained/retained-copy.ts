@@ -1,7 +1,14 @@
-import type { KeyIndex, RecordIdentity } from '@robustmq/broker-common';
-import { keyToName, maxRecordBytes, ShardOutage, smallBatches } from '@robustmq/broker-common/internal';
-import { type Counter, Pace, type RecordToWrite, type Shard, type StorageAdapter, sleep } from '@robustmq/core';
-import { LateReads, withInstances } from '@robustmq/core/internal';
+import {
+  type KeyIndex,
+  keyToName,
+  maxRecordBytes,
+  type RecordIdentity,
+  smallBatches,
+} from '@robustmq/broker-common/internal/log';
+import { ShardOutage } from '@robustmq/broker-common/internal/runtime';
+import type { Counter, RecordToWrite, Shard, StorageAdapter } from '@robustmq/core';
+import { LateReads, withInstances } from '@robustmq/core/internal/cluster';
+import { Pace, sleep } from '@robustmq/core/internal/runtime';
 import type { FoundMessage } from './retained-in.ts';
 import { checkpointRecord, type KeyedRecord, messageRecord, sourceText } from './retained-records.ts';
 import { RetainedSource, type RetainedSourceOptions, type SourceRead } from './retained-source.ts';

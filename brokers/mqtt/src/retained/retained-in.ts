@@ -1,6 +1,13 @@
-import { batchesIn, NO_PROPERTIES, openBatch, recordOf, type TopicMapping } from '@robustmq/broker-common';
-import { fromRecord, type RecordAsMessage, toHeaders } from '@robustmq/broker-common/internal';
-import { isStorageError, type Logger, type Pace, type Shard, type ShardRead } from '@robustmq/core';
+import { batchesIn, openBatch, recordOf } from '@robustmq/broker-common/internal/log';
+import {
+  fromRecord,
+  NO_PROPERTIES,
+  type RecordAsMessage,
+  type TopicMapping,
+  toHeaders,
+} from '@robustmq/broker-common/internal/mqtt';
+import { isStorageError, type Logger, type Shard, type ShardRead } from '@robustmq/core';
+import type { Pace } from '@robustmq/core/internal/runtime';
 
 /** The header key that marks a record with the retain flag. */
 const RETAIN_HEADER_KEY = Buffer.from(toHeaders({ qos: 1, retain: true, properties: NO_PROPERTIES })[0]?.key ?? '');

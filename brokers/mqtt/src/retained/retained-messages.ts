@@ -1,27 +1,24 @@
+import { KeyIndex, keyToName, type RecordIdentity, recordsAt } from '@robustmq/broker-common/internal/log';
 import {
-  type Filterable,
-  KeyIndex,
   type Message,
-  type RecordIdentity,
-  recordsAt,
   secondsLeft,
   type TopicMapping,
   toRecord,
-} from '@robustmq/broker-common';
-import { keyToName, withExpiry } from '@robustmq/broker-common/internal';
+  withExpiry,
+} from '@robustmq/broker-common/internal/mqtt';
+import type { Filterable } from '@robustmq/broker-common/internal/topics';
 import {
   type Clock,
-  deletionTime,
   type Logger,
   type Metrics,
   type Nodes,
-  Pace,
+  type RetainedBranch,
   type StorageAdapter,
   StorageError,
   type StoredRecord,
   type Topic,
 } from '@robustmq/core';
-import { Loop, type RetainedBranch } from '@robustmq/core/internal';
+import { deletionTime, Loop, Pace } from '@robustmq/core/internal/runtime';
 import { EnrolledTopics } from './enrolled-topics.ts';
 import { LateTopics, type LookupScope } from './late-topics.ts';
 import {

@@ -5,9 +5,10 @@
  *     r | topic id | shard           how far this shard has been copied
  */
 
-import { type Message, utf8Text } from '@robustmq/broker-common';
-import { fromHeaders, type RecordAsMessage, toHeaders } from '@robustmq/broker-common/internal';
-import { type RecordToWrite, rowCodec, type StoredRecord } from '@robustmq/core';
+import { utf8Text } from '@robustmq/broker-common';
+import { fromHeaders, type Message, type RecordAsMessage, toHeaders } from '@robustmq/broker-common/internal/mqtt';
+import type { RecordToWrite, StoredRecord } from '@robustmq/core';
+import { rowCodec } from '@robustmq/core/internal/meta';
 
 /** A shard that messages are copied from. */
 export interface SourceId {

@@ -1,6 +1,8 @@
-import type { TopicMapping } from '@robustmq/broker-common';
-import { offsetAfterTrim, ShardOutage } from '@robustmq/broker-common/internal';
-import { type Clock, isStorageError, type Logger, type Pace, type Shard, sleep } from '@robustmq/core';
+import { offsetAfterTrim } from '@robustmq/broker-common/internal/log';
+import type { TopicMapping } from '@robustmq/broker-common/internal/mqtt';
+import { ShardOutage } from '@robustmq/broker-common/internal/runtime';
+import { type Clock, isStorageError, type Logger, type Shard } from '@robustmq/core';
+import { type Pace, sleep } from '@robustmq/core/internal/runtime';
 import { type FoundMessage, retainedIn } from './retained-in.ts';
 import type { SourceId } from './retained-records.ts';
 

@@ -1,5 +1,5 @@
-import type { KeyIndex, RecordIdentity } from '@robustmq/broker-common';
-import { keyToName, leavesMqttName } from '@robustmq/broker-common/internal';
+import { type KeyIndex, keyToName, type RecordIdentity } from '@robustmq/broker-common/internal/log';
+import { leavesMqttName } from '@robustmq/broker-common/internal/topics';
 import type { StorageAdapter } from '@robustmq/core';
 import type { RemovedKey, RetainedCopy } from './retained-copy.ts';
 import { checkpointKey, messageKey, parseRetainedKey, parseSource, type SourceId } from './retained-records.ts';

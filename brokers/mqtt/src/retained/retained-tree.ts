@@ -1,9 +1,9 @@
 /** Lists one level of the tree of retained messages. Branches are counted in the index, without reading the log. */
 
-import { type KeyIndex, secondsLeft } from '@robustmq/broker-common';
-import { keyToName, withExpiry } from '@robustmq/broker-common/internal';
-import { type Clock, deletionTime, Pace, type StorageAdapter } from '@robustmq/core';
-import type { RetainedBranch, RetainedQuery } from '@robustmq/core/internal';
+import { type KeyIndex, keyToName } from '@robustmq/broker-common/internal/log';
+import { secondsLeft, withExpiry } from '@robustmq/broker-common/internal/mqtt';
+import type { Clock, RetainedBranch, RetainedQuery, StorageAdapter } from '@robustmq/core';
+import { deletionTime, Pace } from '@robustmq/core/internal/runtime';
 import { parseSource, type RetainedMessage, retainedMessage, type SourceId } from './retained-records.ts';
 
 /** The rest of a larger branch is skipped, so that the time for a page does not depend on the size of its branches. */

@@ -1,4 +1,5 @@
-import { type Clock, Pace, type Timer } from '@robustmq/core';
+import type { Clock, Timer } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 
 /** The interval between rounds that checkpoint the positions of connected clients. */
 const INTERVAL_MS = 1000;

@@ -1,5 +1,5 @@
 import type { Clock, RobustError } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { ConnectedSession } from './checkpoints.ts';
 import { RELEASE_MS } from './gateway.ts';
 import { IGNORE_REPLY, type SessionChannel } from './session-channel.ts';

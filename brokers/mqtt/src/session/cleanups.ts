@@ -1,5 +1,5 @@
 import type { Clock, Principal } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 
 /** The wait is limited, so that a shard that accepts no messages cannot lock a client out. */
 const WAIT_TIMEOUT_MS = 5000;

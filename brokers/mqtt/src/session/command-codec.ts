@@ -1,7 +1,7 @@
 /** Serializes session commands for another node. */
 
-import type { Publish } from '@robustmq/broker-common';
-import { waitForTopic } from '@robustmq/broker-common/internal';
+import type { Publish } from '@robustmq/broker-common/internal/state';
+import { waitForTopic } from '@robustmq/broker-common/internal/topics';
 import { type Clock, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
 import type { ClientCommand, ReceiveCommand } from './commands.ts';
 

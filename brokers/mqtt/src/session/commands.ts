@@ -1,8 +1,7 @@
 /** The commands of the session state machine, and their responses. */
 
-import type { Publish, Reply } from '@robustmq/broker-common';
-import type { Principal, RobustError, SessionInfo, SessionQuery } from '@robustmq/core';
-import type { SessionDetails } from '@robustmq/core/internal';
+import type { Publish, Reply } from '@robustmq/broker-common/internal/state';
+import type { Principal, RobustError, SessionDetails, SessionInfo, SessionQuery } from '@robustmq/core';
 import type { Positions, StoredFilter, StoredFlight, StoredShardOffset, StoredWill } from './records.ts';
 
 export interface Command {

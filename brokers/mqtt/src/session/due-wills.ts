@@ -3,7 +3,7 @@
  * row, so it is published exactly once, even if the node crashes or the session changes meanwhile. The row has the
  * form of an ended session whose will is due, and its key hashes to the client's shard.
  */
-import type { Reply } from '@robustmq/broker-common';
+import type { Reply } from '@robustmq/broker-common/internal/state';
 import type { RobustError } from '@robustmq/core';
 import type { DueWill, WillCommand } from './commands.ts';
 import { type StoredWill, sessionRecord } from './records.ts';

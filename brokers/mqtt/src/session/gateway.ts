@@ -4,10 +4,10 @@
  * unique in the cluster.
  */
 
-import { Lanes, type LanesOptions } from '@robustmq/broker-common';
-import { VALUE_CODEC } from '@robustmq/broker-common/internal';
+import { Lanes, type LanesOptions, VALUE_CODEC } from '@robustmq/broker-common/internal/state';
 import { isStorageError, type Logger, type Random, StorageError } from '@robustmq/core';
-import { EMPTY_CODEC, Service, settlesWithin } from '@robustmq/core/internal';
+import { EMPTY_CODEC, Service } from '@robustmq/core/internal/cluster';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { bytesOfCommand, packCommand, unpackCommand } from './command-codec.ts';
 import type { ClientCommand, ConnectAnswer } from './commands.ts';
 import { formatConnectionId, newGatewayId, nodeOf } from './connection-id.ts';

@@ -1,4 +1,4 @@
-import type { UserProperty } from '@robustmq/broker-common';
+import type { UserProperty } from '@robustmq/broker-common/internal/mqtt';
 import type { HistoryStart } from '../fanout/subscription.ts';
 
 /** The SUBSCRIBE user property that requests earlier messages. */

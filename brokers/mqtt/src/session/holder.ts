@@ -1,4 +1,4 @@
-import { ANONYMOUS } from '@robustmq/broker-common';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
 import type { Principal } from '@robustmq/core';
 import type { StoredFilter, StoredSession } from './records.ts';
 

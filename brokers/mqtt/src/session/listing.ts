@@ -1,8 +1,7 @@
 /** Lists and describes sessions and subscriptions for operators. */
 
-import { FirstKeys } from '@robustmq/broker-common/internal';
-import type { SessionInfo, SessionQuery, Subscriptions } from '@robustmq/core';
-import type { SessionDetails } from '@robustmq/core/internal';
+import { FirstKeys } from '@robustmq/broker-common/internal/runtime';
+import type { SessionDetails, SessionInfo, SessionQuery, Subscriptions } from '@robustmq/core';
 import { BRIDGE_CLIENT_PREFIX } from '../bridges/session-id.ts';
 import type { SessionCommand } from './commands.ts';
 import type { StoredFilter, StoredSession } from './records.ts';

@@ -1,4 +1,9 @@
-import { type Message, type MessageProperties, NO_PROPERTIES, secondsLeft } from '@robustmq/broker-common';
+import {
+  type Message,
+  type MessageProperties,
+  NO_PROPERTIES,
+  secondsLeft,
+} from '@robustmq/broker-common/internal/mqtt';
 import type { Version, Will } from '../codec/packet/connect.ts';
 import type { Publish } from '../codec/packet/publish.ts';
 import type { Properties } from '../codec/properties.ts';

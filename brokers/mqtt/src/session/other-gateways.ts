@@ -1,6 +1,7 @@
-import { otherNodeIds, VALUE_CODEC } from '@robustmq/broker-common/internal';
+import { otherNodeIds } from '@robustmq/broker-common/internal/net';
+import { VALUE_CODEC } from '@robustmq/broker-common/internal/state';
 import type { Clock, Nodes, StorageAdapter, Timer } from '@robustmq/core';
-import { Service, TEXT_CODEC } from '@robustmq/core/internal';
+import { Service, TEXT_CODEC } from '@robustmq/core/internal/cluster';
 import type { LiveGatewaysCommand } from './commands.ts';
 import { nodeOf } from './connection-id.ts';
 

@@ -1,7 +1,7 @@
-import type { Message } from '@robustmq/broker-common';
-import { EMPTY_MAP, type LazyMap, withEntry } from '@robustmq/broker-common/internal';
+import type { Message } from '@robustmq/broker-common/internal/mqtt';
+import { EMPTY_MAP, type LazyMap, withEntry } from '@robustmq/broker-common/internal/runtime';
 import type { Shard } from '@robustmq/core';
-import { unpooledCopy } from '@robustmq/core/internal';
+import { unpooledCopy } from '@robustmq/core/internal/runtime';
 import type { GroupMembership, ShardOffset } from '../fanout/shared-group.ts';
 import type { Delivery } from '../fanout/subscription.ts';
 import type { RetainedMessage } from '../retained/retained-records.ts';

@@ -3,7 +3,7 @@
  * are. Releasing them blindly would break clients: rumqttc disconnects on a PUBREL that it does not expect. A session
  * therefore takes its ids from one range, and from another after each restore.
  */
-import { historyOfEpoch } from '@robustmq/core/internal';
+import { historyOfEpoch } from '@robustmq/core/internal/recovery';
 
 const MAX_ID = 65_535;
 const RANGE_SIZE = 1024;

@@ -1,5 +1,5 @@
-import type { Publish, Reply } from '@robustmq/broker-common';
-import { shardKey } from '@robustmq/broker-common/internal';
+import { shardKey } from '@robustmq/broker-common/internal/log';
+import type { Publish, Reply } from '@robustmq/broker-common/internal/state';
 import { RobustError, type Shard, type StorageAdapter } from '@robustmq/core';
 import type { StartEpochs, Subscription } from '../fanout/subscription.ts';
 import type { ConnectedSession } from './checkpoints.ts';

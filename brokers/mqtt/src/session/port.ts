@@ -1,4 +1,4 @@
-import type { Message } from '@robustmq/broker-common';
+import type { Message } from '@robustmq/broker-common/internal/mqtt';
 import type { Principal, Topic } from '@robustmq/core';
 import type { Version } from '../codec/packet/connect.ts';
 import type { Outgoing } from '../codec/packet/packet.ts';

@@ -1,5 +1,5 @@
-import { hasWildcard } from '@robustmq/broker-common';
-import { EMPTY_SET, type LazySet, withMember } from '@robustmq/broker-common/internal';
+import { EMPTY_SET, type LazySet, withMember } from '@robustmq/broker-common/internal/runtime';
+import { hasWildcard } from '@robustmq/broker-common/internal/topics';
 import { REASON } from '../codec/reason-codes.ts';
 import type { Outbound } from './outbox.ts';
 import type { Session } from './session.ts';

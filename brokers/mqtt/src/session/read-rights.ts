@@ -1,4 +1,4 @@
-import { hasWildcard } from '@robustmq/broker-common';
+import { hasWildcard } from '@robustmq/broker-common/internal/topics';
 import type { SessionPort } from './port.ts';
 import { sharedParts } from './shared-filter.ts';
 

@@ -1,4 +1,4 @@
-import type { Lane, Lanes } from '@robustmq/broker-common';
+import type { Lane, Lanes } from '@robustmq/broker-common/internal/state';
 import type { ClientCommand, ReceiveCommand } from './commands.ts';
 
 /**

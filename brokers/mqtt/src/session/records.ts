@@ -10,9 +10,9 @@
  *     d client              the positions up to which QoS 2 messages were sent to the client
  */
 
-import type { StateRecord } from '@robustmq/broker-common';
-import { keyOf, SEPARATOR, unknownRecord } from '@robustmq/broker-common/internal';
-import { type Principal, type RowCodec, rowCodec } from '@robustmq/core';
+import { keyOf, SEPARATOR, type StateRecord, unknownRecord } from '@robustmq/broker-common/internal/state';
+import type { Principal } from '@robustmq/core';
+import { type RowCodec, rowCodec } from '@robustmq/core/internal/meta';
 import type { Subscription } from '../fanout/subscription.ts';
 import type { RetainedMessage } from '../retained/retained-records.ts';
 

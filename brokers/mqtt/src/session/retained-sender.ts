@@ -1,7 +1,7 @@
-import type { Filterable } from '@robustmq/broker-common';
-import { EMPTY_SET, type LazySet, withMember } from '@robustmq/broker-common/internal';
-import { Pace, type Shard, type Timer } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { EMPTY_SET, type LazySet, withMember } from '@robustmq/broker-common/internal/runtime';
+import type { Filterable } from '@robustmq/broker-common/internal/topics';
+import type { Shard, Timer } from '@robustmq/core';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import { Match, type Subscription, subscriptionWants } from '../fanout/subscription.ts';
 import type { RetainedMessage } from '../retained/retained-records.ts';
 import type { MqttServices } from '../services.ts';

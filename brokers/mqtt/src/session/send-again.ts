@@ -1,6 +1,8 @@
-import { type Filterable, filterMatches } from '@robustmq/broker-common';
-import { isStorageError, type Shard, sleep } from '@robustmq/core';
-import { instanceAt, readWithDeadline } from '@robustmq/core/internal';
+import { type Filterable, filterMatches } from '@robustmq/broker-common/internal/topics';
+import { isStorageError, type Shard } from '@robustmq/core';
+import { readWithDeadline } from '@robustmq/core/internal/cluster';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { instanceAt } from '@robustmq/core/internal/shard';
 import { REASON } from '../codec/reason-codes.ts';
 import type { Inbox } from '../fanout/inbox.ts';
 import { subscriptionWants } from '../fanout/subscription.ts';

@@ -1,4 +1,4 @@
-import type { Reply } from '@robustmq/broker-common';
+import type { Reply } from '@robustmq/broker-common/internal/state';
 import type { Principal } from '@robustmq/core';
 import type { ConnectAnswer, EndedSession } from './commands.ts';
 import type { WillCallbacks } from './due-wills.ts';

@@ -1,4 +1,4 @@
-import type { Reply } from '@robustmq/broker-common';
+import type { Reply } from '@robustmq/broker-common/internal/state';
 import type { ClientCommand, ConnectAnswer, ConnectCommand } from './commands.ts';
 import type { Positions, StoredShardOffset } from './records.ts';
 

@@ -1,22 +1,28 @@
-import { type Answer, type Coordinator, deliverAnswer, type Message, type Reply } from '@robustmq/broker-common';
-import { CoordinatorHost, FirstKeys, type QueueAnswers, retryUntil } from '@robustmq/broker-common/internal';
+import type { Message, QueueAnswers } from '@robustmq/broker-common/internal/mqtt';
+import { FirstKeys, retryUntil } from '@robustmq/broker-common/internal/runtime';
+import {
+  type Answer,
+  type Coordinator,
+  CoordinatorHost,
+  deliverAnswer,
+  type Reply,
+} from '@robustmq/broker-common/internal/state';
 import {
   type Clock,
   isStorageError,
   type Logger,
   type Metrics,
   type Nodes,
-  Pace,
   type Principal,
   type Random,
   RobustError,
+  type SessionDetails,
   type SessionInfo,
   type SessionQuery,
   type StorageAdapter,
   StorageError,
-  sleep,
 } from '@robustmq/core';
-import { Backoff, type SessionDetails } from '@robustmq/core/internal';
+import { Backoff, Pace, sleep } from '@robustmq/core/internal/runtime';
 import type { PreparedWill, Sender } from '../publishing.ts';
 import { Checkpoints } from './checkpoints.ts';
 import { Cleanups } from './cleanups.ts';

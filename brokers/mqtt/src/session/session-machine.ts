@@ -9,7 +9,7 @@
  *     away       its user is deleted -> none
  *     any        a written retention deletes a message that it is owed -> none
  */
-import type { Answer, Machine } from '@robustmq/broker-common';
+import type { Answer, Machine } from '@robustmq/broker-common/internal/state';
 import { change, receive } from './change-steps.ts';
 import type { ClientCommand, Command, ConnectCommand, SessionCommand } from './commands.ts';
 import { connect } from './connect-step.ts';

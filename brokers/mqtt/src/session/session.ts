@@ -4,8 +4,9 @@
  * It has no socket, timer or storage, and the clock is injected. Its I/O layer is `connection.ts`.
  */
 
-import { EMPTY_MAP, EMPTY_SET, type LazyMap, type LazySet, withEntry } from '@robustmq/broker-common/internal';
-import { type Clock, deletionTime } from '@robustmq/core';
+import { EMPTY_MAP, EMPTY_SET, type LazyMap, type LazySet, withEntry } from '@robustmq/broker-common/internal/runtime';
+import type { Clock } from '@robustmq/core';
+import { deletionTime } from '@robustmq/core/internal/runtime';
 import type { Connect, Version } from '../codec/packet/connect.ts';
 import { encodePacket, type Outgoing } from '../codec/packet/packet.ts';
 import { type DisconnectReason, REASON } from '../codec/reason-codes.ts';

@@ -1,4 +1,4 @@
-import { DueTimes, type StateRecord } from '@robustmq/broker-common';
+import { DueTimes, type StateRecord } from '@robustmq/broker-common/internal/state';
 import type { ReceiveCommand } from './commands.ts';
 import {
   readRecord,

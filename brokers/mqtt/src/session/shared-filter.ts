@@ -1,4 +1,4 @@
-import { topicFilterProblem } from '@robustmq/broker-common';
+import { topicFilterProblem } from '@robustmq/broker-common/internal/topics';
 
 /** Splits `$share/name/filter`. The filter is undefined if the syntax is invalid [MQTT-4.8.2-1, 4.8.2-2]. */
 export function sharedParts(written: string): {

@@ -5,7 +5,7 @@ import {
   type Reply,
   type StateRecord,
   type Step,
-} from '@robustmq/broker-common';
+} from '@robustmq/broker-common/internal/state';
 import { StorageError } from '@robustmq/core';
 import { type StoredSession, sessionRecord } from './records.ts';
 

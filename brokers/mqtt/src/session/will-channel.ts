@@ -1,5 +1,5 @@
-import type { Reply } from '@robustmq/broker-common';
-import { retryUntil } from '@robustmq/broker-common/internal';
+import { retryUntil } from '@robustmq/broker-common/internal/runtime';
+import type { Reply } from '@robustmq/broker-common/internal/state';
 import { type Clock, isStorageError, type Logger, RobustError, StorageError } from '@robustmq/core';
 import type { Cleanups } from './cleanups.ts';
 import type { ClientCommand, ConnectAnswer } from './commands.ts';

@@ -1,5 +1,5 @@
-import type { MessageProperties } from '@robustmq/broker-common';
-import { storedPrincipal } from '@robustmq/broker-common/internal';
+import { storedPrincipal } from '@robustmq/broker-common/internal/access';
+import type { MessageProperties } from '@robustmq/broker-common/internal/mqtt';
 import type { Clock, Principal } from '@robustmq/core';
 import type { DelayedWill } from './port.ts';
 import type { StoredWill } from './records.ts';

@@ -1,6 +1,6 @@
 /** A new `BridgeDeadLetters` on the same storage stands for the bridge after a crash or a failover. */
-import { recordsAt, TopicMapping } from '@robustmq/broker-common';
-import { fromRecord } from '@robustmq/broker-common/internal';
+import { recordsAt } from '@robustmq/broker-common/internal/log';
+import { fromRecord, TopicMapping } from '@robustmq/broker-common/internal/mqtt';
 import { StorageError, systemClock } from '@robustmq/core';
 import { afterEach, expect, test, vi } from 'vitest';
 import { historyOf } from '../../../common/src/queue/dead-letter.ts';

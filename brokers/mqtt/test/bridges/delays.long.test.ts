@@ -1,5 +1,5 @@
 /** How long valid messages wait while others end the connection, as they do with MQTT 3.1.1. */
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { closeWorlds } from '../../../common/test/state/world.ts';
 import { BridgeDeadLetters } from '../../src/bridges/dead-letters.ts';

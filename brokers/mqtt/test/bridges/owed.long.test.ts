@@ -1,6 +1,8 @@
 /** Retention asks what bridges are owed. */
 import { encodeBatch, silentLogger, systemClock } from '@robustmq/core';
-import { Readers, readerHoldsOn, servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { readerHoldsOn } from '@robustmq/core/internal/settings';
+import { Readers } from '@robustmq/core/internal/shard';
 import { expect, onTestFinished, test } from 'vitest';
 import { readAll } from '../../../../core/test/storage/harness.ts';
 import { Link, numbered } from '../../../../test/support/bridge-site.ts';

@@ -1,4 +1,4 @@
-import { recordsAt } from '@robustmq/broker-common';
+import { recordsAt } from '@robustmq/broker-common/internal/log';
 import { RobustError, StorageError, systemClock } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, test, vi } from 'vitest';

@@ -1,6 +1,6 @@
-import { TopicMapping } from '@robustmq/broker-common';
+import { TopicMapping } from '@robustmq/broker-common/internal/mqtt';
 import { silentLogger, systemClock } from '@robustmq/core';
-import { readerHoldsOn } from '@robustmq/core/internal';
+import { readerHoldsOn } from '@robustmq/core/internal/settings';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
 import { applyRetention } from '../../../../core/src/shard/upkeep/retention.ts';

@@ -1,4 +1,4 @@
-import { filterMatches } from '@robustmq/broker-common';
+import { filterMatches } from '@robustmq/broker-common/internal/topics';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { checkBridges } from '../../src/bridges/check-settings.ts';

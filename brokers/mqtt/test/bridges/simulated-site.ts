@@ -1,9 +1,11 @@
 /** A real broker on a virtual clock, with a bridge to a simulated peer. */
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
-import { recordsAt, TopicMapping, TopicRouter, toRecord } from '@robustmq/broker-common';
+import { recordsAt } from '@robustmq/broker-common/internal/log';
+import { TopicMapping, TopicRouter, toRecord } from '@robustmq/broker-common/internal/mqtt';
 import { encodeBatch } from '@robustmq/core';
-import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { afterAll, beforeAll, vi } from 'vitest';
 import { World } from '../../../common/test/state/world.ts';
 import { startOn } from '../start-broker.ts';

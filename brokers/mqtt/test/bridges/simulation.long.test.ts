@@ -2,7 +2,7 @@
  * A real broker with a bridge, on a virtual clock, against a link and another broker that fail at random.
  * `ROBUST_TEST_BRIDGE_SEEDS=10000` runs more seeds, and `ROBUSTMQ_SEED` sets the first.
  */
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { cases, seed as firstSeed } from '../../../../test/support/seeds.ts';
 import { closeWorlds } from '../../../common/test/state/world.ts';

@@ -1,5 +1,6 @@
 import { StorageError, silentLogger, systemRandom } from '@robustmq/core';
-import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test, vi } from 'vitest';
 import { GroupClaims } from '../../src/fanout/group-claims.ts';
 import { GroupProgressStore } from '../../src/fanout/group-progress.ts';

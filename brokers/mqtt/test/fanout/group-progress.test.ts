@@ -1,5 +1,6 @@
 import { silentLogger, systemRandom } from '@robustmq/core';
-import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { seed } from '../../../../test/support/seeds.ts';

@@ -1,4 +1,4 @@
-import { TopicMapping } from '@robustmq/broker-common';
+import { TopicMapping } from '@robustmq/broker-common/internal/mqtt';
 import { expect, test } from 'vitest';
 import { Inbox } from '../../src/fanout/inbox.ts';
 

@@ -1,15 +1,8 @@
 import { crc32c } from '@node-rs/crc32';
-import { TopicMapping } from '@robustmq/broker-common';
-import {
-  BATCH_HEADER_BYTES,
-  CRC_FROM,
-  encodeBatch,
-  noopMetrics,
-  StorageError,
-  silentLogger,
-  systemClock,
-} from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { TopicMapping } from '@robustmq/broker-common/internal/mqtt';
+import { encodeBatch, noopMetrics, StorageError, silentLogger, systemClock } from '@robustmq/core';
+import { BATCH_HEADER_BYTES, CRC_FROM } from '@robustmq/core/internal/batch';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { type FakeShard, FakeStorage } from '../../../common/test/fake-storage.ts';
 import { type DeliverySink, Inbox } from '../../src/fanout/inbox.ts';

@@ -1,6 +1,8 @@
-import { filterMatches, TopicMapping } from '@robustmq/broker-common';
+import { TopicMapping } from '@robustmq/broker-common/internal/mqtt';
+import { filterMatches } from '@robustmq/broker-common/internal/topics';
 import { encodeBatch, noopMetrics, StorageError, silentLogger, systemClock, systemRandom } from '@robustmq/core';
-import { NAME_INDEX_TOPIC, Semaphore } from '@robustmq/core/internal';
+import { NAME_INDEX_TOPIC } from '@robustmq/core/internal/broker';
+import { Semaphore } from '@robustmq/core/internal/runtime';
 import { MemoryMeta } from '@robustmq/core/testing';
 import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';

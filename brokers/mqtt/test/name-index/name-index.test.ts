@@ -1,4 +1,5 @@
-import { filterMatches, TopicMapping } from '@robustmq/broker-common';
+import { TopicMapping } from '@robustmq/broker-common/internal/mqtt';
+import { filterMatches } from '@robustmq/broker-common/internal/topics';
 import { expect, test } from 'vitest';
 import { hashPrefixes, prefixesOf } from '../../src/name-index/prefixes.ts';
 

@@ -1,4 +1,4 @@
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { afterEach, expect, it } from 'vitest';
 import { isFullRun } from '../../../../test/support/seeds.ts';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';

@@ -1,4 +1,4 @@
-import { TopicMapping, TopicRouter, toRecord } from '@robustmq/broker-common';
+import { TopicMapping, TopicRouter, toRecord } from '@robustmq/broker-common/internal/mqtt';
 import { encodeBatch, noopMetrics, silentLogger, systemClock } from '@robustmq/core';
 import { RetainedMessages } from '../../src/retained/retained-messages.ts';
 

@@ -1,4 +1,4 @@
-import { KeyIndex } from '@robustmq/broker-common';
+import { KeyIndex } from '@robustmq/broker-common/internal/log';
 import { silentLogger, systemClock } from '@robustmq/core';
 import { afterEach, describe, expect, it } from 'vitest';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';

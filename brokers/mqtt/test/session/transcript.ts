@@ -1,5 +1,5 @@
-import type { Message } from '@robustmq/broker-common';
-import { VirtualClock } from '@robustmq/core/testing';
+import type { Message } from '@robustmq/broker-common/internal/mqtt';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import type { Connect, Version } from '../../src/codec/packet/connect.ts';
 import type { Incoming, Outgoing } from '../../src/codec/packet/packet.ts';
 import type { Publish } from '../../src/codec/packet/publish.ts';

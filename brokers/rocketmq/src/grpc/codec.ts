@@ -1,6 +1,6 @@
 /** Encodes and decodes the messages of `messages.ts`, with types derived from that table. */
 
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import protobuf from 'protobufjs';
 import { MESSAGES } from './messages.ts';
 import { GrpcRefusal } from './status.ts';

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import type { ClientLog, Peer } from '@robustmq/broker-common';
+import type { ClientLog, Peer } from '@robustmq/broker-common/internal/net';
 import type { Services } from '../frontend.ts';
 import type { Caller } from '../model/port.ts';
 import { PullTurns } from '../pull-turns.ts';

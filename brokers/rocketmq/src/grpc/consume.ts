@@ -1,4 +1,4 @@
-import { machineTime } from '@robustmq/core/internal';
+import { machineTime } from '@robustmq/core/internal/runtime';
 import { RocketError } from '../errors.ts';
 import type { Filter, ReceiveRequest } from '../model/port.ts';
 import type { CallContext } from './admission.ts';

@@ -7,7 +7,7 @@ import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { createServer, TLSSocket, type Server as TlsServer } from 'node:tls';
 import { type ConnectionInjector, Server, ServerCredentials } from '@grpc/grpc-js';
-import type { ClientLog, Peer } from '@robustmq/broker-common';
+import type { ClientLog, Peer } from '@robustmq/broker-common/internal/net';
 import type { ConnectedClient, Timer } from '@robustmq/core';
 import type { Frontend, Services } from '../frontend.ts';
 import { admission, type ConnectionInfo } from './admission.ts';

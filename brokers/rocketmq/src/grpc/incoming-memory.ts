@@ -1,5 +1,5 @@
 import { constants, type ServerHttp2Stream } from 'node:http2';
-import { PacketReservation } from '@robustmq/broker-common/internal';
+import { PacketReservation } from '@robustmq/broker-common/internal/net';
 import type { BrokerContext, Timer } from '@robustmq/core';
 import type { ReceiveWindow } from './receive-window.ts';
 

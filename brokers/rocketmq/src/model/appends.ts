@@ -1,6 +1,9 @@
-import { Publisher, sizeOf } from '@robustmq/broker-common';
-import { type BrokerContext, Pace, type RecordToWrite, type Shard, StorageError } from '@robustmq/core';
-import { backlogOf, encodeBatchPaced } from '@robustmq/core/internal';
+import { Publisher } from '@robustmq/broker-common/internal/log';
+import { sizeOf } from '@robustmq/broker-common/internal/state';
+import { type BrokerContext, type RecordToWrite, type Shard, StorageError } from '@robustmq/core';
+import { encodeBatchPaced } from '@robustmq/core/internal/batch';
+import { backlogOf } from '@robustmq/core/internal/cluster';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { RETRY_TIMEOUT_MS } from './dependencies.ts';
 import { TIME_SLICE_MS } from './map-paced.ts';
 

@@ -1,6 +1,6 @@
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
-import { decompressLz4 } from '@robustmq/core';
+import { decompressLz4 } from '@robustmq/core/internal/batch';
 import { RocketError } from '../errors.ts';
 import type { OutgoingMessage } from './port.ts';
 

@@ -5,18 +5,11 @@
  */
 
 import { createHash } from 'node:crypto';
-import { Access, type Peer } from '@robustmq/broker-common';
-import { AccessStore, identify, loginFrom, SecretKeys } from '@robustmq/broker-common/internal';
-import {
-  type BrokerContext,
-  type Login,
-  type Operation,
-  type QuotaMeter,
-  type QuotaUse,
-  type Resource,
-  sleep,
-} from '@robustmq/core';
-import { lruCache, wouldAllow } from '@robustmq/core/internal';
+import { Access, AccessStore, identify, SecretKeys } from '@robustmq/broker-common/internal/access';
+import { loginFrom, type Peer } from '@robustmq/broker-common/internal/net';
+import type { BrokerContext, Login, Operation, QuotaMeter, QuotaUse, Resource } from '@robustmq/core';
+import { wouldAllow } from '@robustmq/core/internal/broker';
+import { lruCache, sleep } from '@robustmq/core/internal/runtime';
 import { RocketError } from '../errors.ts';
 import type { RocketSettings } from '../settings.ts';
 import { checkGroup, groupOfRetryTopic, topicNameOf, toTopicName } from './names.ts';

@@ -1,4 +1,4 @@
-import type { Queues } from '@robustmq/broker-common';
+import type { Queues } from '@robustmq/broker-common/internal/queue';
 import type { BrokerContext, Counter } from '@robustmq/core';
 import type { RocketSettings } from '../settings.ts';
 import type { Callers } from './callers.ts';

@@ -1,5 +1,5 @@
 import type { StoredRecord } from '@robustmq/core';
-import { lruCache } from '@robustmq/core/internal';
+import { lruCache } from '@robustmq/core/internal/runtime';
 import { RocketError } from '../errors.ts';
 import type { Filter } from './port.ts';
 import { decodeHeaders, TAG } from './record.ts';

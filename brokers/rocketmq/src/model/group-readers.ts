@@ -1,6 +1,6 @@
 /** What groups of remoting consumers have yet to read. Those of gRPC consumers are queues. */
 import type { Topic } from '@robustmq/core';
-import type { Claim, ReaderKind } from '@robustmq/core/internal';
+import type { Claim, ReaderKind } from '@robustmq/core/internal/shard';
 import type { ModelDependencies } from './dependencies.ts';
 import type { GroupPositions } from './group-positions.ts';
 import type { Members } from './members.ts';

@@ -2,8 +2,7 @@
  * Consumer groups. A group's settings are those of the RobustMQ queue (see `Queues`) with the same name. Offsets and
  * locks are stored in the RocketMQ broker's own state machine.
  */
-import { MAX_DELIVERIES, type QueueSettings } from '@robustmq/broker-common';
-import { queuesReading } from '@robustmq/broker-common/internal';
+import { MAX_DELIVERIES, type QueueSettings, queuesReading } from '@robustmq/broker-common/internal/queue';
 import { RobustError } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import type { ModelDependencies } from './dependencies.ts';

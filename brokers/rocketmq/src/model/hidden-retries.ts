@@ -1,5 +1,5 @@
-import { type Clock, Pace, type Shard, type StoredRecord } from '@robustmq/core';
-import { lruCache } from '@robustmq/core/internal';
+import type { Clock, Shard, StoredRecord } from '@robustmq/core';
+import { lruCache, Pace } from '@robustmq/core/internal/runtime';
 import type { GroupPositions } from './group-positions.ts';
 import type { Caller } from './port.ts';
 

@@ -1,6 +1,6 @@
 /** The hashes under which a message is indexed. They are stored, so they must not change. */
 import { isUtf8 } from 'node:buffer';
-import type { RecordCursor } from '@robustmq/core';
+import type { RecordCursor } from '@robustmq/core/internal/batch';
 import { ID, KEYS } from './record.ts';
 
 /** Another protocol's record may have a key of millions of words. Every lookup reads such a record instead. */

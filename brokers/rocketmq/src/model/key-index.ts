@@ -1,6 +1,10 @@
-import { type Candidates, LogIndex, otherNodeIds, type Query, valueService } from '@robustmq/broker-common/internal';
-import { type BrokerContext, MAX_DECOMPRESSED_BYTES, type Shard, type Topic } from '@robustmq/core';
-import { Loop, loopUtilization, registerPools, type Service, settlesWithin } from '@robustmq/core/internal';
+import { type Candidates, LogIndex, type Query } from '@robustmq/broker-common/internal/log';
+import { otherNodeIds } from '@robustmq/broker-common/internal/net';
+import { valueService } from '@robustmq/broker-common/internal/state';
+import type { BrokerContext, Shard, Topic } from '@robustmq/core';
+import { MAX_DECOMPRESSED_BYTES } from '@robustmq/core/internal/batch';
+import type { Service } from '@robustmq/core/internal/cluster';
+import { Loop, loopUtilization, registerPools, settlesWithin } from '@robustmq/core/internal/runtime';
 import { DEFAULT_KEY_INDEX_BYTES, type RocketSettings } from '../settings.ts';
 import { hashesFor, hashRecord } from './key-hashes.ts';
 

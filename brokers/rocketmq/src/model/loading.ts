@@ -2,8 +2,9 @@
  * After a start or a failover, a node reads the state of groups from its log. That can take longer than a request is
  * usually retried.
  */
-import { retryUntil } from '@robustmq/broker-common/internal';
-import { type Clock, RobustError, sleep } from '@robustmq/core';
+import { retryUntil } from '@robustmq/broker-common/internal/runtime';
+import { type Clock, RobustError } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { RETRY_TIMEOUT_MS } from './dependencies.ts';
 
 const RETRY_MS = 100;

@@ -2,18 +2,12 @@
  * Lookup by key or message id. The queues of the topic are read backwards in turn, skipping the offsets that the index
  * rules out.
  */
-import { sizeOf } from '@robustmq/broker-common';
-import { MAX_CANDIDATES } from '@robustmq/broker-common/internal';
-import {
-  type Clock,
-  deletionTime,
-  expiresAt,
-  Pace,
-  type Shard,
-  type ShardOffsets,
-  type StoredRecord,
-} from '@robustmq/core';
-import { KeyedLock, settlesWithin } from '@robustmq/core/internal';
+
+import { MAX_CANDIDATES } from '@robustmq/broker-common/internal/log';
+import { sizeOf } from '@robustmq/broker-common/internal/state';
+import type { Clock, Shard, ShardOffsets, StoredRecord } from '@robustmq/core';
+import { expiresAt } from '@robustmq/core/internal/broker';
+import { deletionTime, KeyedLock, Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import { RocketError } from '../errors.ts';
 import { clamp, type ModelDependencies } from './dependencies.ts';
 import type { KeyIndex } from './key-index.ts';

@@ -1,4 +1,5 @@
-import { type Clock, Pace } from '@robustmq/core';
+import type { Clock } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 
 /** How long a request runs before it yields to others. */
 export const TIME_SLICE_MS = 2;

@@ -1,9 +1,11 @@
 /** Assembles the model from its components. */
 
-import { ClientLog, LogLimit, Queues, StateHost } from '@robustmq/broker-common';
-import { openWhenUsed } from '@robustmq/broker-common/internal';
+import { ClientLog, LogLimit } from '@robustmq/broker-common/internal/net';
+import { Queues } from '@robustmq/broker-common/internal/queue';
+import { openWhenUsed, StateHost } from '@robustmq/broker-common/internal/state';
 import type { BrokerContext, QueueSource } from '@robustmq/core';
-import { Readers, servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import type { RocketSettings } from '../settings.ts';
 import { Callers } from './callers.ts';
 import type { ModelDependencies } from './dependencies.ts';

@@ -1,4 +1,5 @@
-import { otherNodeIds, valueService } from '@robustmq/broker-common/internal';
+import { otherNodeIds } from '@robustmq/broker-common/internal/net';
+import { valueService } from '@robustmq/broker-common/internal/state';
 import { type BrokerContext, isStorageError } from '@robustmq/core';
 
 const TIMEOUT_MS = 2000;

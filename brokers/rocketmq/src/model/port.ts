@@ -3,7 +3,8 @@
  * wall-clock milliseconds. Any node accepts any call. Each call checks the caller's permissions, resolves once its
  * effect is durable, and throws only {@link RocketError}.
  */
-import type { Peer, QueueSettings } from '@robustmq/broker-common';
+import type { Peer } from '@robustmq/broker-common/internal/net';
+import type { QueueSettings } from '@robustmq/broker-common/internal/queue';
 import type { Principal } from '@robustmq/core';
 
 export interface Model {

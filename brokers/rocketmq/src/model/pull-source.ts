@@ -1,7 +1,7 @@
-import type { StateHost } from '@robustmq/broker-common';
-import { newQueueCounters, peekShards } from '@robustmq/broker-common/internal';
+import { newQueueCounters, peekShards } from '@robustmq/broker-common/internal/queue';
+import type { StateHost } from '@robustmq/broker-common/internal/state';
 import type { BrokerContext, QueueKey, QueueReport, QueueSource, ReadyMessage } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { GroupPositions } from './group-positions.ts';
 import type { Members } from './members.ts';
 import type { Command, GroupOffsets } from './state/commands.ts';

@@ -3,19 +3,12 @@
  * records.
  */
 
-import { batchesIn } from '@robustmq/broker-common';
-import { omissionsIn, readSkippingTrimmed, Semaphore } from '@robustmq/broker-common/internal';
-import {
-  deletionTime,
-  expiresAt,
-  isStorageError,
-  lagFrom,
-  nextOffset,
-  type Shard,
-  type ShardOffsets,
-  type StoredRecord,
-} from '@robustmq/core';
-import { instanceAt, offsetsIfOpen, registerPools, startAfterRestore } from '@robustmq/core/internal';
+import { batchesIn, omissionsIn, readSkippingTrimmed } from '@robustmq/broker-common/internal/log';
+import { isStorageError, nextOffset, type Shard, type ShardOffsets, type StoredRecord } from '@robustmq/core';
+import { expiresAt, lagFrom } from '@robustmq/core/internal/broker';
+import { deletionTime, registerPools, Semaphore } from '@robustmq/core/internal/runtime';
+import { instanceAt, offsetsIfOpen } from '@robustmq/core/internal/shard';
+import { startAfterRestore } from '@robustmq/core/internal/topics';
 import { RocketError } from '../errors.ts';
 import { responseBytesOf } from '../settings.ts';
 import { clamp, MAX_MESSAGES, MAX_WAIT_MS, type ModelDependencies } from './dependencies.ts';

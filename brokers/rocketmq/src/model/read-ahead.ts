@@ -2,19 +2,11 @@
  * A consumer pulls 32 messages at a time, often from one batch of thousands. Caching its position avoids reading or
  * decompressing anything twice.
  */
-import { batchesIn, openBatch, sizeOf } from '@robustmq/broker-common';
-import { deliveredRecordOf, type OnOmitted } from '@robustmq/broker-common/internal';
-import {
-  type Clock,
-  nextOffset,
-  Pace,
-  type RecordCursor,
-  type Shard,
-  type ShardRead,
-  type StoredRecord,
-  type Timer,
-} from '@robustmq/core';
-import type { MemoryPool } from '@robustmq/core/internal';
+import { batchesIn, deliveredRecordOf, type OnOmitted, openBatch } from '@robustmq/broker-common/internal/log';
+import { sizeOf } from '@robustmq/broker-common/internal/state';
+import { type Clock, nextOffset, type Shard, type ShardRead, type StoredRecord, type Timer } from '@robustmq/core';
+import type { RecordCursor } from '@robustmq/core/internal/batch';
+import { type MemoryPool, Pace } from '@robustmq/core/internal/runtime';
 import { TIME_SLICE_MS } from './map-paced.ts';
 
 /** The limit on bytes scanned for one response, because a batch may decompress to a thousand times its size. */

@@ -2,9 +2,11 @@
  * Serves consumers that acknowledge each message. A consumer group is the RobustMQ queue (see `Queues`) of the same
  * name. Each `receive` call acts as a separate consumer, so a receipt handle is valid for only one delivery.
  */
-import { MAX_VISIBILITY_MS, type Received, type Settlement, sizeOf } from '@robustmq/broker-common';
-import { retryUntil } from '@robustmq/broker-common/internal';
-import { Pace, type Topic } from '@robustmq/core';
+import { MAX_VISIBILITY_MS, type Received, type Settlement } from '@robustmq/broker-common/internal/queue';
+import { retryUntil } from '@robustmq/broker-common/internal/runtime';
+import { sizeOf } from '@robustmq/broker-common/internal/state';
+import type { Topic } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { RocketError } from '../errors.ts';
 import { clamp, MAX_MESSAGES, MAX_WAIT_MS, type ModelDependencies, RETRY_TIMEOUT_MS } from './dependencies.ts';
 import type { GroupPositions } from './group-positions.ts';

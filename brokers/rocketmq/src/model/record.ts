@@ -1,13 +1,7 @@
 /** Converts between messages and records. docs/reference/protocols/records.md is the specification. */
 import { utf8Text } from '@robustmq/broker-common';
-import {
-  EXPIRY_HEADERS,
-  type Random,
-  type RecordHeader,
-  type RecordToWrite,
-  type Shard,
-  type StoredRecord,
-} from '@robustmq/core';
+import type { Random, RecordHeader, RecordToWrite, Shard, StoredRecord } from '@robustmq/core';
+import { EXPIRY_HEADERS } from '@robustmq/core/internal/broker';
 import { RocketError } from '../errors.ts';
 import { DLQ_PREFIX, groupOfRetryTopic, quoted, rocketNameOf, toTopicName } from './names.ts';
 import type { Message, StoredMessage } from './port.ts';

@@ -1,5 +1,7 @@
-import { hasSchema, shardOf, sizeOf, toDeadLetter } from '@robustmq/broker-common';
-import { priorityShardOf, validateRecord } from '@robustmq/broker-common/internal';
+import { toDeadLetter } from '@robustmq/broker-common/internal/queue';
+import { hasSchema } from '@robustmq/broker-common/internal/schemas';
+import { sizeOf, validateRecord } from '@robustmq/broker-common/internal/state';
+import { priorityShardOf, shardOf } from '@robustmq/broker-common/internal/topics';
 import {
   type DelayedMessage,
   isStorageError,

@@ -1,13 +1,7 @@
-import { createTopicFor, reportAutoCreated, type TopicRequest } from '@robustmq/broker-common/internal';
-import {
-  type BrokerContext,
-  isStorageError,
-  messageWithHint,
-  type Operation,
-  type Shard,
-  type Topic,
-} from '@robustmq/core';
-import { DURABLE_ANNOTATION } from '@robustmq/core/internal';
+import { createTopicFor, reportAutoCreated, type TopicRequest } from '@robustmq/broker-common/internal/topics';
+import { type BrokerContext, isStorageError, type Operation, type Shard, type Topic } from '@robustmq/core';
+import { messageWithHint } from '@robustmq/core/internal/runtime';
+import { DURABLE_ANNOTATION } from '@robustmq/core/internal/settings';
 import { RocketError } from '../errors.ts';
 import type { RocketSettings } from '../settings.ts';
 import type { Callers } from './callers.ts';

@@ -1,7 +1,7 @@
 /** Counts the messages that RocketMQ clients send and get, for `mqadmin`. Each node keeps its own counts in memory. */
 
 import type { Clock } from '@robustmq/core';
-import { lruCache } from '@robustmq/core/internal';
+import { lruCache } from '@robustmq/core/internal/runtime';
 import type { Callers } from './callers.ts';
 import type { NodeService, OtherNodes } from './other-nodes.ts';
 import type { Caller, TrafficCount } from './port.ts';

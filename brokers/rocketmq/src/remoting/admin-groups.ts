@@ -1,5 +1,5 @@
 /** Handlers for the group commands of `mqadmin`. */
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import type { Caller, GroupChanges, Model, Queue } from '../model/port.ts';
 import { queuesIn } from './admin-topics.ts';
 import { ignoreRefusals, malformed, Request, Status } from './codes.ts';

@@ -1,4 +1,4 @@
-import type { Peer } from '@robustmq/broker-common';
+import type { Peer } from '@robustmq/broker-common/internal/net';
 import type { Services } from '../frontend.ts';
 import type { PullTurns } from '../pull-turns.ts';
 import type { Commits } from './commits.ts';

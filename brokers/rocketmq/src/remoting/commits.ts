@@ -1,5 +1,5 @@
 import type { Clock } from '@robustmq/core';
-import { lruCache } from '@robustmq/core/internal';
+import { lruCache } from '@robustmq/core/internal/runtime';
 import type { Caller, Model, Queue } from '../model/port.ts';
 
 /**

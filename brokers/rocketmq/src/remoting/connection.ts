@@ -1,9 +1,16 @@
 import { setMaxListeners } from 'node:events';
 import { isIPv4, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { ClientLog, Deadline, DeadlineSweep, Peer } from '@robustmq/broker-common';
-import type { TickBudget } from '@robustmq/broker-common/internal';
-import { ClientSocket, PacketReservation, TimeBudget } from '@robustmq/broker-common/internal';
+import {
+  type ClientLog,
+  ClientSocket,
+  type Deadline,
+  type DeadlineSweep,
+  PacketReservation,
+  type Peer,
+  type TickBudget,
+  TimeBudget,
+} from '@robustmq/broker-common/internal/net';
 import type { ConnectedClient } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import type { Services } from '../frontend.ts';

@@ -7,7 +7,7 @@
  *                              remark length i32 | remark |
  *                              fields length i32 | (name length i16 | name | value length i32 | value)*
  */
-import { ChunkBuffer } from '@robustmq/broker-common/internal';
+import { ChunkBuffer } from '@robustmq/broker-common/internal/net';
 
 export type Fields = Readonly<Record<string, string | undefined>>;
 

@@ -1,6 +1,5 @@
 /** Remoting, the protocol of RocketMQ 4's clients and of `mqadmin`: name server and broker on one port. */
-import { DeadlineSweep } from '@robustmq/broker-common';
-import { ConnectionSet, TickBudget } from '@robustmq/broker-common/internal';
+import { ConnectionSet, DeadlineSweep, TickBudget } from '@robustmq/broker-common/internal/net';
 import type { Frontend, Services } from '../frontend.ts';
 import { groupAdmin } from './admin-groups.ts';
 import { topicAdmin } from './admin-topics.ts';

@@ -2,7 +2,7 @@
  * Consumers rebalance a topic's queues among themselves. The broker reports the group's members and locks queues for
  * orderly consumers.
  */
-import { Pace } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { TIME_SLICE_MS } from '../model/map-paced.ts';
 import type { Caller, Queue } from '../model/port.ts';
 import { malformed, Request, Status } from './codes.ts';

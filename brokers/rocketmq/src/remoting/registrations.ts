@@ -1,4 +1,4 @@
-import { lruCache } from '@robustmq/core/internal';
+import { lruCache } from '@robustmq/core/internal/runtime';
 import type { Caller, Filter, Member, Membership, Queue, StoredMessage } from '../model/port.ts';
 import type { ClientConnection } from './client-connection.ts';
 import { ignoreRefusals, malformed, RemotingRefusal, Request, Status } from './codes.ts';

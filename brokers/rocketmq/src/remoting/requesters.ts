@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
-import { ANONYMOUS } from '@robustmq/broker-common';
-import { type LRUCache, lruCache } from '@robustmq/core/internal';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
+import { type LRUCache, lruCache } from '@robustmq/core/internal/runtime';
 import type { Caller, OutgoingMessage } from '../model/port.ts';
 import { Request } from './codes.ts';
 import type { Fields } from './frame.ts';

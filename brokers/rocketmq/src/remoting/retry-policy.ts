@@ -1,5 +1,5 @@
 /** Converts a group's retry policy from and to the JSON of `mqadmin updateSubGroup --groupRetryPolicy`. */
-import { MAX_VISIBILITY_MS } from '@robustmq/broker-common';
+import { MAX_VISIBILITY_MS } from '@robustmq/broker-common/internal/queue';
 import type { RetryPolicy } from '../model/port.ts';
 import { malformed } from './codes.ts';
 import { isObject } from './frame.ts';

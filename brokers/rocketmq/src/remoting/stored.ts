@@ -9,7 +9,7 @@
  */
 import { isIPv4 } from 'node:net';
 import { crc32 } from 'node:zlib';
-import { setInt64 } from '@robustmq/core/internal';
+import { setInt64 } from '@robustmq/core/internal/batch';
 import type { StoredMessage } from '../model/port.ts';
 import { propertiesOf } from './properties.ts';
 

@@ -1,6 +1,6 @@
-import { shardOf } from '@robustmq/broker-common';
+import { shardOf } from '@robustmq/broker-common/internal/topics';
 import { StorageError, systemClock } from '@robustmq/core';
-import { LocalNodes } from '@robustmq/core/testing';
+import { LocalNodes } from '@robustmq/core/internal/testing';
 import { afterEach, expect, test } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
 import { STATE_TOPIC } from '../../src/model/state/commands.ts';

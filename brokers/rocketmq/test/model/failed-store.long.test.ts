@@ -1,4 +1,4 @@
-import { shardOf } from '@robustmq/broker-common';
+import { shardOf } from '@robustmq/broker-common/internal/topics';
 import { expect, onTestFinished, test } from 'vitest';
 import { TwoStores } from '../../../../core/test/storage/two-stores.ts';
 import { closeTestNodes, message, modelOn } from './test-node.ts';

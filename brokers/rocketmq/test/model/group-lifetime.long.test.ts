@@ -1,5 +1,5 @@
 import { queryObjects } from 'node:v8';
-import { Queues } from '@robustmq/broker-common';
+import { Queues } from '@robustmq/broker-common/internal/queue';
 import { expect, onTestFinished, test } from 'vitest';
 import { DAY } from '../../../../engines/objects/test/year/skipping-clock.ts';
 import { QueueWindow } from '../../../common/src/queue/queue-state.ts';

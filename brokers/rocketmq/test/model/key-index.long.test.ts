@@ -1,5 +1,6 @@
 import { encodeBatch, systemClock } from '@robustmq/core';
-import { LocalNodes, MemoryMeta } from '@robustmq/core/testing';
+import { LocalNodes } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
 import { HEAD_PREFIX, headCodec } from '../../../common/src/log-index/head-row.ts';

@@ -1,5 +1,6 @@
-import { DelayedMessages } from '@robustmq/broker-common';
-import { MemoryShare, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { DelayedMessages } from '@robustmq/broker-common/internal/delayed';
+import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
 import { expect } from 'vitest';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';
 import { openModel } from '../../src/model/model.ts';

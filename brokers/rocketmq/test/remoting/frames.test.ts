@@ -1,7 +1,7 @@
 /**
  * To run more frames, or with another seed: `FUZZ_FRAMES=1000000 SEED=7 npm test -- brokers/rocketmq/test/remoting`.
  */
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { RemotingRefusal } from '../../src/remoting/codes.ts';
 import { type Command, FrameError, FrameReader } from '../../src/remoting/frame.ts';

@@ -4,7 +4,6 @@
  * compacted separately.
  */
 
-import { NO_ARCHIVE } from '../../adapter.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { isArchiveTier, maxCompactionStepMs } from '../../settings/tiers.ts';
@@ -12,6 +11,7 @@ import type { ChainView } from '../../shard/chain-view.ts';
 import type { ShardEnvironment } from '../../shard/environment.ts';
 import type { CompactionScope } from '../../shard/features.ts';
 import { appendedFrom, bytesOf, isSealed } from '../../shard/upkeep/grouping.ts';
+import { NO_ARCHIVE } from '../../topic.ts';
 import { targetInstanceOf } from './tiering.ts';
 
 /** Longer than a transaction may stay open. */

@@ -4,7 +4,6 @@
  * are used to rebuild producer state.
  */
 
-import type { TopicSettings } from '../../adapter.ts';
 import { checkShape } from '../../batch/check.ts';
 import { MAX_DECOMPRESSED_BYTES } from '../../batch/codec/codec.ts';
 import { isControl, nextOffset } from '../../batch/header.ts';
@@ -14,6 +13,7 @@ import type { AbortedIndex } from '../../batch/transactions/aborted.ts';
 import { expiresAt } from '../../broker/expiry.ts';
 import type { Pace } from '../../runtime/async/pace.ts';
 import { isStorageError } from '../../runtime/errors.ts';
+import type { TopicSettings } from '../../topic.ts';
 
 export interface DropExpiredOptions {
   readonly settings: Pick<TopicSettings, 'messageTtlMs'>;

@@ -3,7 +3,6 @@
  * merges the small segments within a tier, which is a move from an instance to itself.
  */
 
-import type { TopicSettings } from '../../adapter.ts';
 import { AbortedIndex, abortedIn } from '../../batch/transactions/aborted.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
 import { Pace } from '../../runtime/async/pace.ts';
@@ -17,6 +16,7 @@ import type { LogView } from '../../shard/log-view.ts';
 import { isPinned, type Pin } from '../../shard/pins.ts';
 import { OPEN_TRANSACTION, pinsOn } from '../../shard/upkeep/pinned.ts';
 import { type RewriteOptions, rewrite } from '../../shard/upkeep/rewrite.ts';
+import type { TopicSettings } from '../../topic.ts';
 import { dropExpired } from './drop-expired.ts';
 import { keptUntil, type Move, nextMerge, nextMove, targetInstanceOf } from './tiering.ts';
 

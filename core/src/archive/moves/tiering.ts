@@ -3,12 +3,12 @@
  * or, once they are old enough, in one of its archive tiers.
  */
 
-import type { TopicSettings } from '../../adapter.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
 import type { Clock } from '../../runtime/world.ts';
 import { archiveTiers, isArchiveTier, maxCompactionStepMs, mayMove } from '../../settings/tiers.ts';
 import { adjacentRuns, appendedFrom, tierMergeGroup, windowMergeGroup } from '../../shard/upkeep/grouping.ts';
+import type { TopicSettings } from '../../topic.ts';
 
 export interface Move {
   /** Adjacent segments that move together. */

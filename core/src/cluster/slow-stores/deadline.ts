@@ -1,8 +1,10 @@
-import { NO_ARCHIVE, type Shard, type StorageAdapter } from '../../adapter.ts';
+import type { StorageAdapter } from '../../adapter.ts';
 import { STORE_WAITS } from '../../broker/store-waits.ts';
 import { settlesWithin } from '../../runtime/async/timeout.ts';
 import { servicesOf } from '../../runtime/shared-services.ts';
 import type { Clock } from '../../runtime/world.ts';
+import type { Shard } from '../../shard.ts';
+import { NO_ARCHIVE } from '../../topic.ts';
 
 type Node = { readonly storage: Pick<StorageAdapter, 'topics'>; readonly clock: Clock };
 

@@ -1,4 +1,3 @@
-import type { Shard } from '../../adapter.ts';
 import { STORE_WAITS } from '../../broker/store-waits.ts';
 import { Condition } from '../../runtime/async/condition.ts';
 import { isStorageError } from '../../runtime/errors.ts';
@@ -6,6 +5,7 @@ import type { MemoryShare } from '../../runtime/memory.ts';
 import { servicesOf } from '../../runtime/shared-services.ts';
 import type { Clock } from '../../runtime/world.ts';
 import { hasFailedEngine } from '../../shard/read/peek.ts';
+import type { Shard } from '../../shard.ts';
 
 /** An instance may hold this many times the memory that no instance holds: 7/8 of the limit if it is the only one. */
 const HELD_TO_FREE_RATIO = 7;

@@ -1,8 +1,9 @@
-import { NO_ARCHIVE, type Shard } from '../../adapter.ts';
 import { STORE_WAITS } from '../../broker/store-waits.ts';
 import { settlesWithin } from '../../runtime/async/timeout.ts';
 import type { Clock, Timer } from '../../runtime/world.ts';
 import { instanceAt, offsetsIfOpen } from '../../shard/read/peek.ts';
+import type { Shard } from '../../shard.ts';
+import { NO_ARCHIVE } from '../../topic.ts';
 import { isRemote, peekAtOwner } from '../owner-peek.ts';
 
 /** How long a result is kept for a consumer that does not come back. */

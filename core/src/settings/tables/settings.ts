@@ -1,5 +1,5 @@
 /** A topic's `table` setting, which copies it into an Iceberg table. */
-import type { TopicOverrides, TopicSettings } from '../../adapter.ts';
+import type { TopicOverrides, TopicSettings } from '../../topic.ts';
 
 export type TableSettings = Required<Omit<NonNullable<TopicSettings['table']>, 'schema'>>;
 

@@ -39,7 +39,7 @@
  *
  * Merging small neighbours without compaction needs nothing from here: ingest their chunks in order.
  */
-import type { TopicSettings } from '../../adapter.ts';
+
 import { checkShape } from '../../batch/check.ts';
 import { MAX_DECOMPRESSED_BYTES } from '../../batch/codec/codec.ts';
 import { BATCH_HEADER_BYTES, type BatchHeader, hasDeleteHorizon, isControl, nextOffset } from '../../batch/header.ts';
@@ -47,6 +47,7 @@ import { RecordCursor } from '../../batch/records-cursor.ts';
 import { endingOf } from '../../batch/transactions/control-batch.ts';
 import { expiresAt } from '../../broker/expiry.ts';
 import type { Pace } from '../../runtime/async/pace.ts';
+import type { TopicSettings } from '../../topic.ts';
 import type { DecidedTransactions } from './decided-transactions.ts';
 import { KeptRecords, rebuild } from './kept-records.ts';
 import type { KeyMap } from './key-map.ts';

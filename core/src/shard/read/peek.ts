@@ -1,6 +1,7 @@
 /** What this node knows about a shard without waiting for its store. */
-import type { Isolation, Shard, ShardOffsets } from '../../adapter.ts';
+
 import { retainedFrom } from '../../chain/retained-from.ts';
+import type { Isolation, Shard, ShardOffsets } from '../../shard.ts';
 import { LogShard } from '../shard.ts';
 import { offsetsOf, rowToRead } from './reading.ts';
 

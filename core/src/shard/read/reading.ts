@@ -2,7 +2,7 @@
  * Reads across segments. A read follows the chain from the row that holds the offset, whichever engine each segment is
  * on.
  */
-import type { Isolation, ReadOptions, ShardOffsets, ShardRead } from '../../adapter.ts';
+
 import { peekShape } from '../../batch/check.ts';
 import { MAX_DECOMPRESSED_BYTES } from '../../batch/codec/codec.ts';
 import { nextOffset } from '../../batch/header.ts';
@@ -15,6 +15,7 @@ import { verifyRead } from '../../guard/verify-read.ts';
 import { Pace } from '../../runtime/async/pace.ts';
 import { isStorageError, StorageError } from '../../runtime/errors.ts';
 import { unpooledCopy } from '../../runtime/unpooled-copy.ts';
+import type { Isolation, ReadOptions, ShardOffsets, ShardRead } from '../../shard.ts';
 import { openSealed } from '../environment.ts';
 import { isDamage } from '../failure.ts';
 import type { LogView } from '../log-view.ts';

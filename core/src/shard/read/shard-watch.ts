@@ -1,4 +1,4 @@
-import type { Shard } from '../../adapter.ts';
+import type { Shard } from '../../shard.ts';
 import { LogShard } from '../shard.ts';
 import type { Deadlines, Expiring } from './deadlines.ts';
 import { Waiter, WaitSet } from './waiter.ts';

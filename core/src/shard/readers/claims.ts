@@ -1,9 +1,10 @@
 /** What a kind of durable reader is asked, and what it answers. */
-import type { Topic } from '../../adapter.ts';
+
 import { forEachBatch } from '../../batch/check.ts';
 import { isControl, readHeader } from '../../batch/header.ts';
 import { decodeRecordsAsync, type StoredRecord } from '../../batch/records.ts';
 import { isStorageError } from '../../runtime/errors.ts';
+import type { Topic } from '../../topic.ts';
 
 /** Stands for a reader's name while a kind cannot answer. */
 export const UNKNOWN_READERS = 'readers whose state cannot be read';

@@ -1,5 +1,5 @@
-import type { Topic } from '../../adapter.ts';
 import type { Clock } from '../../runtime/world.ts';
+import type { Topic } from '../../topic.ts';
 
 /** Longer than the time between two checks of a shard. One that has moved or was deleted is then forgotten. */
 const LIFETIME_MS = 25 * 60_000;

@@ -3,10 +3,11 @@
  * nothing for this. Before records are deleted, each kind of reader is asked what it is still owed (`claims.ts`), and
  * nothing is deleted while a kind cannot answer. `upkeep/owed.ts` does that for retention.
  */
-import type { Shard } from '../../adapter.ts';
+
 import { Pace } from '../../runtime/async/pace.ts';
 import { StorageError } from '../../runtime/errors.ts';
 import type { Clock, Counter, Metrics } from '../../runtime/world.ts';
+import type { Shard } from '../../shard.ts';
 import {
   batchesIn,
   type Claim,

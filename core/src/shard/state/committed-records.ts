@@ -1,6 +1,6 @@
-import type { ShardRead } from '../../adapter.ts';
 import { type BatchHeader, isControl, isTransactional } from '../../batch/header.ts';
 import { belongsTo } from '../../batch/transactions/aborted.ts';
+import type { ShardRead } from '../../shard.ts';
 
 /**
  * Whether a batch from a read with isolation `stable` is visible to readers: it is neither a marker nor part of an

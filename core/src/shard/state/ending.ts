@@ -1,6 +1,6 @@
-import type { TransactionEnd } from '../../adapter.ts';
 import type { Ending } from '../../batch/transactions/control-batch.ts';
 import { StorageError } from '../../runtime/errors.ts';
+import type { TransactionEnd } from '../../shard.ts';
 import type { ShardState } from './shard-state.ts';
 
 /**

@@ -4,12 +4,13 @@
  * state (KIP-98, KIP-360): the last five batches of a producer are remembered; sequences count records, per producer
  * and epoch, and wrap at 2^31.
  */
-import type { ProducerState } from '../../adapter.ts';
+
 import type { BatchHeader } from '../../batch/header.ts';
 import { isControl, isTransactional, nextOffset } from '../../batch/header.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { StorageError } from '../../runtime/errors.ts';
 import type { Clock } from '../../runtime/world.ts';
+import type { ProducerState } from '../../shard.ts';
 import { OlderProducers } from './older-producers.ts';
 import type { OpenTransactions } from './open-transactions.ts';
 import {

@@ -4,13 +4,13 @@
  *     magic "RF", version u8, then per section: tag u8, length u32, bytes
  */
 
-import type { ProducerState } from '../../adapter.ts';
 import { type BatchHeader, isControl, isTransactional } from '../../batch/header.ts';
 import type { AbortedTransaction } from '../../batch/transactions/aborted.ts';
 import { transactionOf } from '../../batch/transactions/control-batch.ts';
 import { MAX_STATE_BYTES } from '../../engine.ts';
 import { StorageError } from '../../runtime/errors.ts';
 import { unpooledCopy } from '../../runtime/unpooled-copy.ts';
+import type { ProducerState } from '../../shard.ts';
 import { RETRY_WINDOW_MS } from './older-producers.ts';
 import { OpenTransactions } from './open-transactions.ts';
 import { Producers } from './producers.ts';

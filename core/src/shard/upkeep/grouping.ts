@@ -1,7 +1,8 @@
 /** Pure functions that decide which sealed segments are worth rewriting, and in which groups. */
-import type { TopicSettings } from '../../adapter.ts';
+
 import { MAX_ABORTED } from '../../batch/transactions/aborted.ts';
 import type { SegmentRow } from '../../chain/chain.ts';
+import type { TopicSettings } from '../../topic.ts';
 
 /** A segment is small below this fraction of the topic's segment size. */
 const SMALL_FRACTION = 1 / 4;

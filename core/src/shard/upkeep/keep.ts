@@ -1,10 +1,11 @@
 /** Keeps the segments that backups have left to a store, when their topic is about to lose those records. */
-import type { Topic } from '../../adapter.ts';
+
 import { type KnownRetention, knownRetentions, readKeep } from '../../chain/backed-up.ts';
 import { firstAppendAt, type SegmentRow } from '../../chain/chain.ts';
 import { readReferences, referencePut } from '../../chain/references.ts';
 import type { Put } from '../../meta/put-all.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
+import type { Topic } from '../../topic.ts';
 import type { ShardEnvironment } from '../environment.ts';
 import type { LogView } from '../log-view.ts';
 import { rowsPastRetention } from './pinned.ts';

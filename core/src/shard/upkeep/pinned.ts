@@ -1,8 +1,9 @@
 /** Answers "may this segment go?": lists the pins that features have registered, and the shard's own. */
-import type { TopicSettings } from '../../adapter.ts';
+
 import type { SegmentRow } from '../../chain/chain.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import type { TopicHold } from '../../settings/hold.ts';
+import type { TopicSettings } from '../../topic.ts';
 import { isEmptied, type ShardEnvironment } from '../environment.ts';
 import type { LogView } from '../log-view.ts';
 import { type Action, isPinned, type Pin, type PinSource } from '../pins.ts';

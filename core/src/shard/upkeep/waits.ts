@@ -1,5 +1,5 @@
-import type { SegmentInfo } from '../../adapter.ts';
 import { type SegmentRow, segmentInfoOf } from '../../chain/chain.ts';
+import type { SegmentInfo } from '../../shard.ts';
 import type { LogView } from '../log-view.ts';
 import { type Action, isPinned, type Pin } from '../pins.ts';
 import { waitsInStore } from './deletion.ts';

@@ -1,10 +1,10 @@
-import type { TransactionEnd } from '../../adapter.ts';
 import { checkCrc, MAX_OFFSET, peekShape } from '../../batch/check.ts';
 import { MAX_DECOMPRESSED_BYTES } from '../../batch/codec/codec.ts';
 import { int32At, int64At } from '../../batch/fields.ts';
 import { BATCH_HEADER_BYTES, type BatchHeader, codecOf, patchOffsetAndEpoch, peekHeader } from '../../batch/header.ts';
 import type { AppendLink } from '../../broker/pipelining.ts';
 import { StorageError } from '../../runtime/errors.ts';
+import type { TransactionEnd } from '../../shard.ts';
 import type { Sequenced } from '../state/producers.ts';
 import type { AppendListener } from './append-listener.ts';
 

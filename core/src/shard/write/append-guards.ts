@@ -1,5 +1,6 @@
-import type { AppendGuard, Topic } from '../../adapter.ts';
+import type { AppendGuard } from '../../adapter.ts';
 import { StorageError } from '../../runtime/errors.ts';
+import type { Topic } from '../../topic.ts';
 
 const GUARDED_ANNOTATION = 'robust.guarded';
 

@@ -1,4 +1,4 @@
-import type { AppendResult } from '../../adapter.ts';
+import type { AppendResult } from '../../shard.ts';
 
 /**
  * Gets the outcome of a shard's append without a promise: exactly one of the two calls, possibly before the append

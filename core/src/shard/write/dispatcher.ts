@@ -3,7 +3,7 @@
  * processes the results. Opening and recovering segments is left to the shard's log, which calls
  * {@link Dispatcher.pump} when it is done.
  */
-import type { Topic, TransactionEnd } from '../../adapter.ts';
+
 import { peekHeader } from '../../batch/header.ts';
 import { MAX_ABORTED } from '../../batch/transactions/aborted.ts';
 import { encodeEnd } from '../../batch/transactions/control-batch.ts';
@@ -14,6 +14,8 @@ import { LinkedQueue } from '../../runtime/async/linked-queue.ts';
 import { settlesWithin } from '../../runtime/async/timeout.ts';
 import { timeToStore } from '../../runtime/deletion-clock.ts';
 import { isStorageError, StorageError } from '../../runtime/errors.ts';
+import type { TransactionEnd } from '../../shard.ts';
+import type { Topic } from '../../topic.ts';
 import type { ShardEnvironment } from '../environment.ts';
 import { asStorageError } from '../failure.ts';
 import type { LogState } from '../log-state.ts';

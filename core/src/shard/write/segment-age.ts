@@ -1,9 +1,10 @@
 /** Decides when an open segment is sealed because of its age. */
-import type { Topic } from '../../adapter.ts';
+
 import type { EngineInstance } from '../../engine/instance.ts';
 import { getTopicHold } from '../../settings/hold.ts';
 import { DEFAULT_SEGMENT_MS } from '../../settings/policy.ts';
 import { maxSegmentAgeMs } from '../../settings/tiers.ts';
+import type { Topic } from '../../topic.ts';
 import type { StorageTuning } from '../options.ts';
 
 const MIN_AGE_MS = 1000;

@@ -3,9 +3,9 @@
  * open.
  */
 
-import type { Topic } from '../../adapter.ts';
 import { isUnsealed, liveSegments, type SegmentRow } from '../../chain/chain.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
+import type { Topic } from '../../topic.ts';
 import type { ChainStore } from '../chain-store.ts';
 import { remoteDiskOf, type ShardEnvironment } from '../environment.ts';
 import type { ShardState } from '../state/shard-state.ts';

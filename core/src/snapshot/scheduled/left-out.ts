@@ -1,9 +1,10 @@
 /** Decides which records a scheduled snapshot leaves to an archive. */
-import type { Topic, TopicSettings } from '../../adapter.ts';
+
 import { manifestKey, manifestRowCodec } from '../../archive/manifest-row.ts';
 import { sleep } from '../../runtime/async/sleep.ts';
 import { isHeldByQueue } from '../../settings/hold.ts';
 import { instancesOf } from '../../settings/tiers.ts';
+import type { Topic, TopicSettings } from '../../topic.ts';
 import { isCompacted, type LiveCluster } from '../live-topics.ts';
 
 /** The topics from which Kafka Streams deletes the records that it has processed. */

@@ -1,5 +1,5 @@
 /** What the store has of each shard, and how to bring that up to a new cut. */
-import type { Topic } from '../../adapter.ts';
+
 import { sleep } from '../../runtime/async/sleep.ts';
 import { settlesWithin } from '../../runtime/async/timeout.ts';
 import { errorMessage } from '../../runtime/error-message.ts';
@@ -7,6 +7,7 @@ import { isStorageError, StorageError } from '../../runtime/errors.ts';
 import { instancesOf } from '../../settings/tiers.ts';
 import { ROUTINE } from '../../shard/upkeep/retention.ts';
 import type { ShardEnd } from '../../storage/snapshot-pause.ts';
+import type { Topic } from '../../topic.ts';
 import { type Cut, isDisturbed, shardKey, snapshotDisturbedError } from '../cut.ts';
 import { fileOf, type SnapshotFolder } from '../folder.ts';
 import type { BlobRef, SavedSegment, SavedShard, SavedTopic } from '../format.ts';

@@ -1,11 +1,11 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { TopicSettings } from '../../adapter.ts';
 import type { ArchivedTopic } from '../../archive/manifest.ts';
 import { putTopic } from '../../archive/restore.ts';
+import type { TopicMirror } from '../../broker/mirrored.ts';
 import { mergeOverrides } from '../../settings/settings.ts';
 import { instancesOf } from '../../settings/tiers.ts';
 import type { StorageOptions } from '../../shard/options.ts';
-import type { TopicMirror } from '../../topics/mirrored/state.ts';
+import type { TopicSettings } from '../../topic.ts';
 import { type TopicRow, topicCodec, topicKey, topicOf } from '../../topics/table.ts';
 
 /** Repeats the changes without which a backup would drop archived records: new topics and shards, longer retention. */

@@ -2,7 +2,7 @@
  * Chooses the snapshot from which a topic is restored, and names the others that its user may have meant. It walks
  * back through the snapshots, and counts for the last one before each loss the records that the topic lacks now.
  */
-import type { Topic } from '../../adapter.ts';
+
 import { headCodec } from '../../chain/chain.ts';
 import { retainedFrom } from '../../chain/retained-from.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
@@ -11,6 +11,7 @@ import { rowsOf } from '../../meta/rows-of.ts';
 import { RobustError } from '../../runtime/errors.ts';
 import { deletesMore, deletingChanges, type Lowered } from '../../settings/deletes-more.ts';
 import type { TopicPolicy } from '../../settings/policy.ts';
+import type { Topic } from '../../topic.ts';
 import { hasAllOf, originalOf } from '../../topics/restored-start.ts';
 import { topicCodec, topicKey, topicOf } from '../../topics/table.ts';
 import type { SavedSegment, SavedTopic } from '../format.ts';

@@ -1,5 +1,5 @@
 /** Finds the snapshots that have their own copy of a topic's records. */
-import type { Topic, TopicOverrides } from '../../adapter.ts';
+
 import type { StoredRecord } from '../../batch/records.ts';
 import { readReferences } from '../../chain/references.ts';
 import type { BlobStore } from '../../engine.ts';
@@ -9,6 +9,7 @@ import { sleep } from '../../runtime/async/sleep.ts';
 import { RobustError } from '../../runtime/errors.ts';
 import type { Clock } from '../../runtime/world.ts';
 import { batchesIn, messagesIn } from '../../shard/readers/claims.ts';
+import type { Topic, TopicOverrides } from '../../topic.ts';
 import { originalOf } from '../../topics/restored-start.ts';
 import { allSnapshotsIn, isRefused, isUnreadable } from '../catalog.ts';
 import { SnapshotFolder } from '../folder.ts';

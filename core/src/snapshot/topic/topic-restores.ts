@@ -2,7 +2,7 @@
  * Restores single topics into the running cluster. The new topic gets a new id, and becomes visible in the last commit,
  * so clients never see a part of it. Any broker continues a restore whose node is down.
  */
-import type { Topic } from '../../adapter.ts';
+
 import { liveKey } from '../../chain/chain.ts';
 import { readReferences } from '../../chain/references.ts';
 import type { BlobStore } from '../../engine.ts';
@@ -13,6 +13,7 @@ import { errorToJson, isStorageError, RobustError, StorageError } from '../../ru
 import { isInternal } from '../../settings/internal.ts';
 import { mergeOverrides } from '../../settings/settings.ts';
 import type { InternalStorage } from '../../storage/interface.ts';
+import type { Topic } from '../../topic.ts';
 import {
   originalAnnotation,
   originalOf,

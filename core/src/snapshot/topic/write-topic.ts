@@ -4,7 +4,6 @@
  *     delete what earlier attempts left -> borrow the shared segments -> copy the others -> write the rows and the head
  */
 
-import type { Topic } from '../../adapter.ts';
 import {
   chainPrefix,
   headCodec,
@@ -23,6 +22,7 @@ import { sleep } from '../../runtime/async/sleep.ts';
 import { splitBySize } from '../../runtime/split-by-size.ts';
 import { isArchiveTier } from '../../settings/tiers.ts';
 import { instanceOf, ownDisk, type ShardEnvironment } from '../../shard/environment.ts';
+import type { Topic } from '../../topic.ts';
 import type { SnapshotFolder } from '../folder.ts';
 import { forEachConcurrently } from '../jobs.ts';
 import { indexesOf } from '../live-topics.ts';

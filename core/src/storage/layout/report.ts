@@ -1,7 +1,8 @@
 /** Where a topic's records are stored, summed over one node's shards. Its size does not depend on their segments. */
-import type { SegmentInfo } from '../../adapter.ts';
+
 import type { Amount } from '../../archive/status.ts';
 import type { ErrorJson } from '../../runtime/errors.ts';
+import type { SegmentInfo } from '../../shard.ts';
 
 export interface LayoutQuery {
   /** The wall time from which ages are counted. */

@@ -2,7 +2,7 @@
  * Releases 0.1.2 and 0.1.3 chose the rule and the subjects of a queue's separate topic in another way. The first start
  * on their data checks that the same rules still give each such topic the same settings.
  */
-import type { TopicOverrides } from '../../adapter.ts';
+
 import { sharedPolicyIn } from '../../cluster/shared-policy.ts';
 import { rowCodec } from '../../meta/row.ts';
 import { RobustError } from '../../runtime/errors.ts';
@@ -10,6 +10,7 @@ import { policyFor, type TopicPolicy, type TopicRule } from '../../settings/poli
 import { QUEUE_NAME_ANNOTATION, queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from '../../settings/separate-queues.ts';
 import { globMatches, valueAt, withNameInSubjects } from '../../settings/settings.ts';
 import type { ShardEnvironment } from '../../shard/environment.ts';
+import type { TopicOverrides } from '../../topic.ts';
 import { listOfTopics } from '../../topics/policy-risks.ts';
 import { recordedPolicies } from '../../topics/recorded-rules.ts';
 import { type TopicRow, type TopicTable, topicOf } from '../../topics/table.ts';

@@ -1,7 +1,7 @@
-import type { Topic, TopicOverrides } from '../../adapter.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
 import { StorageError } from '../../runtime/errors.ts';
 import { instancesOf } from '../../settings/tiers.ts';
+import type { Topic, TopicOverrides } from '../../topic.ts';
 
 /** The annotations with which a queue, or the intake of delayed messages, takes over a topic. */
 const CLAIMS = ['robust.hold', 'robust.guarded', 'later.intake'];

@@ -1,9 +1,10 @@
 /** Combines a source's settings with a mirror's own. No default of this cluster removes a mirrored record. */
-import type { Topic, TopicSettings } from '../../adapter.ts';
+
+import type { MirrorRow, SourceSettings, TopicMirror } from '../../broker/mirrored.ts';
 import type { TopicPolicy } from '../../settings/policy.ts';
 import { mergeOverrides, overridesOf, type ResolvedSettings, valueAt } from '../../settings/settings.ts';
 import { instancesOf } from '../../settings/tiers.ts';
-import type { MirrorRow, SourceSettings, TopicMirror } from './state.ts';
+import type { Topic, TopicSettings } from '../../topic.ts';
 
 type Retention = TopicSettings['retention'];
 

@@ -1,11 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import zlib from 'node:zlib';
+import { CODECS } from '@robustmq/core/internal/batch';
 import * as fc from 'fast-check';
 import { compressSync as compressRawSnappy } from 'snappy';
 import { describe, expect, it } from 'vitest';
 import { cases } from '../../../../test/support/seeds.ts';
 import { compress, decompress } from '../../../src/batch/codec/codec.ts';
-import { CODECS, type Codec, isStorageError } from '../../../src/index.ts';
+import { type Codec, isStorageError } from '../../../src/index.ts';
 import { JAVA_SNAPPY, LZ4_FRAMES, PLAIN } from './foreign.ts';
 
 const COMPRESSION_CODECS = CODECS.filter((codec) => codec !== 'none');

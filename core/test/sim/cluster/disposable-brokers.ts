@@ -1,4 +1,4 @@
-import { rowsOf } from '@robustmq/core/internal';
+import { rowsOf } from '@robustmq/core/internal/meta';
 import { segmentCodec as journalCodec } from '../../../../engines/journal/src/rows.ts';
 import { admit, admitted } from '../../../../meta/src/raft/join.ts';
 import { segmentCodec } from '../../../src/chain/chain.ts';

@@ -1,4 +1,4 @@
-import { NODE_ROLES } from '@robustmq/core';
+import { NODE_ROLES } from '@robustmq/core/internal/broker';
 import { DisposableBrokers } from './disposable-brokers.ts';
 import { Load } from './load.ts';
 import { SimCluster } from './sim-cluster.ts';

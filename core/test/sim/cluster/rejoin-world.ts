@@ -1,4 +1,4 @@
-import { rowsOf } from '@robustmq/core/internal';
+import { rowsOf } from '@robustmq/core/internal/meta';
 import { segmentCodec } from '../../../../engines/journal/src/rows.ts';
 import { Load } from './load.ts';
 import { SimCluster } from './sim-cluster.ts';

@@ -1,5 +1,9 @@
 import * as coreSource from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { noopMetrics, StorageError, silentLogger, type Timer } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal/cluster';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import journal from '@robustmq/engine-journal';
 import memoryEngine from '@robustmq/engine-memory';
 import { openOn } from '../../../../engines/journal/src/open.ts';
@@ -10,7 +14,6 @@ import { persistentEngine } from '../disks.ts';
 import { MetaFaults } from '../faulty-meta.ts';
 import { Process } from '../process.ts';
 
-const { silentLogger, sleep, StorageError, noopMetrics } = coreSource;
 const REQUEST_TIMEOUT_MS = 3000;
 /** How long a disposable broker may be down. */
 export const REMOVE_AFTER_MS = 8000;
@@ -107,7 +110,7 @@ export class SimCluster {
   }
 
   async bootstrap(size, traits) {
-    await this.#core.foundCluster(this.#meta, { id: 'sim', founder: 1, random: this.random });
+    await initCluster(this.#meta, { id: 'sim', founder: 1, random: this.random });
     for (let count = 0; count < size; count++) await this.join(traits);
     await this.pause(1000);
   }
@@ -219,7 +222,7 @@ export class SimCluster {
       await process.pass();
       return result;
     })();
-    let timer: coreSource.Timer | undefined;
+    let timer: Timer | undefined;
     const timeout = new Promise((_, reject) => {
       timer = this.clock.timer(REQUEST_TIMEOUT_MS, () => reject(new StorageError('TIMEOUT', 'no answer')));
     });

@@ -12,9 +12,9 @@ import {
   StoreError,
   type StoreErrorKind,
   type TailOptions,
-  toSingleBuffer,
   withDeadline,
 } from '@robustmq/engine-objects';
+import { toSingleBuffer } from '@robustmq/engine-objects/internal';
 import type { AzureSettings } from '../settings.ts';
 import { toStoreError } from './classify.ts';
 import type { Client } from './client.ts';

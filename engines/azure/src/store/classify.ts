@@ -1,4 +1,5 @@
-import { StoreError, type StoreErrorKind, wasNeverSent } from '@robustmq/engine-objects';
+import { StoreError, type StoreErrorKind } from '@robustmq/engine-objects';
+import { wasNeverSent } from '@robustmq/engine-objects/internal';
 
 /** The fields of the SDK's errors that we use. All are optional, because any value may be thrown. */
 interface SdkError {

@@ -1,6 +1,6 @@
 import type { AccessToken, TokenCredential } from '@azure/identity';
 import type { Clock } from '@robustmq/core';
-import { errorMessage, renewing } from '@robustmq/core/internal';
+import { errorMessage, renewing } from '@robustmq/core/internal/runtime';
 import { StoreError } from '@robustmq/engine-objects';
 
 /**

@@ -5,7 +5,8 @@
 import { type ClientRequest, request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import type { SecureContext } from 'node:tls';
-import { StoreError, wasNeverSent } from '@robustmq/engine-objects';
+import { StoreError } from '@robustmq/engine-objects';
+import { wasNeverSent } from '@robustmq/engine-objects/internal';
 
 export interface ExchangeOptions extends Pick<RequestOptions, 'agent'> {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';

@@ -1,6 +1,6 @@
 import { Agent as HttpAgent, type IncomingMessage, validateHeaderName, validateHeaderValue } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { type CallOptions, StoreError, withDeadline } from '@robustmq/engine-objects';
 import { Exchange } from './exchange.ts';
 import type { WebHdfsOptions } from './options.ts';

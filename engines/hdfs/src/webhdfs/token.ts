@@ -5,7 +5,7 @@
 
 import { readFile } from 'node:fs/promises';
 import type { Clock } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { StoreError } from '@robustmq/engine-objects';
 
 /** How often the file is reread while requests are being made. */

@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '@robustmq/core';
-import type { FileStore } from '@robustmq/engine-objects';
+import type { FileStore } from '@robustmq/engine-objects/internal';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { callNameNode, namesBelow } from '../../../../test/support/servers/hdfs-request.ts';
 import { type HdfsServer, startHdfs } from '../../../../test/support/servers/hdfs-server.ts';

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { systemClock } from '@robustmq/core';
-import type { FileStore } from '@robustmq/engine-objects';
+import type { FileStore } from '@robustmq/engine-objects/internal';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { callNameNode, put } from '../../../../test/support/servers/hdfs-request.ts';
 import { type HdfsServer, startHdfs } from '../../../../test/support/servers/hdfs-server.ts';

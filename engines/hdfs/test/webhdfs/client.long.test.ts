@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { setImmediate as turn } from 'node:timers/promises';
 import { getCACertificates } from 'node:tls';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { StoreError } from '@robustmq/engine-objects';
 import { afterEach, describe, expect, test } from 'vitest';
 import { backendOf, tlsOf, withDefaultCertificates } from '../../src/backend.ts';

@@ -1,4 +1,4 @@
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { WebHdfs } from '../../src/webhdfs/client.ts';
 import { byOp, json, type Responder, redirectTo, remoteException, startMockServer } from '../support/mock-server.ts';

@@ -1,4 +1,5 @@
-import { decodeNodeMessage, StorageError, unpackError } from '@robustmq/core';
+import { StorageError } from '@robustmq/core';
+import { decodeNodeMessage, unpackError } from '@robustmq/core/internal/runtime';
 import { AppendEncoder, type AppendResponse } from './append-message.ts';
 import { releaseBatch } from './held-batches.ts';
 import type { AppendOptions, Target } from './port.ts';

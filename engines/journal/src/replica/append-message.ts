@@ -11,7 +11,9 @@
  *
  * The response is a `NodeMessage` with one entry per append: the end offset of its copy, or an error.
  */
-import { type SerializedError, StorageError } from '@robustmq/core';
+
+import { StorageError } from '@robustmq/core';
+import type { SerializedError } from '@robustmq/core/internal/runtime';
 import { holdBatch, isWorthSharing } from './held-batches.ts';
 import type { AppendOptions, Target } from './port.ts';
 

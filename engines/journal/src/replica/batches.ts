@@ -1,5 +1,5 @@
-import { checkBatch, forEachBatch, nextOffset, type SegmentRead } from '@robustmq/core';
-import { int32At, int64At } from '@robustmq/core/batch';
+import { forEachBatch, nextOffset, type SegmentRead } from '@robustmq/core';
+import { checkBatch, int32At, int64At } from '@robustmq/core/internal/batch';
 
 /** Base offset of a batch. Read directly, to avoid allocating a header object per batch. */
 export function baseOf(batch: Uint8Array): number {

@@ -2,7 +2,7 @@
  * Copies of batches that outlive the caller's buffer. A large batch is copied once, into pooled memory that the
  * writer's window and the requests to all replicas share.
  */
-import { FramePool, type MemoryPool, MIN_POOLED_BYTES } from '@robustmq/core/internal';
+import { FramePool, type MemoryPool, MIN_POOLED_BYTES } from '@robustmq/core/internal/runtime';
 
 const MAX_FREE_BYTES = 16 * 1024 * 1024;
 

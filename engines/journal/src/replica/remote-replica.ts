@@ -1,11 +1,5 @@
-import {
-  type CallOptions,
-  decodeNodeMessage,
-  encodeNodeMessage,
-  type NodeMessage,
-  type SegmentId,
-  type SegmentRead,
-} from '@robustmq/core';
+import type { CallOptions, SegmentId, SegmentRead } from '@robustmq/core';
+import { decodeNodeMessage, encodeNodeMessage, type NodeMessage } from '@robustmq/core/internal/runtime';
 import { REPLICA_TIMEOUT_MS, REQUEST_TIMEOUT_MS, RETRY_TIMEOUT_MS } from '../limits.ts';
 import { AppendBatcher } from './append-batcher.ts';
 import { appendsService } from './append-message.ts';

@@ -1,5 +1,5 @@
 import { type SegmentId, type SegmentRead, type SegmentReader, StorageError } from '@robustmq/core';
-import { errorMessage, lruCache } from '@robustmq/core/internal';
+import { errorMessage, lruCache } from '@robustmq/core/internal/runtime';
 import type { CopyWriter, SegmentStore } from '@robustmq/engine-segment-store';
 import { copyMayUseReserve } from '../copy-name.ts';
 import { WINDOW_BYTES } from '../limits.ts';

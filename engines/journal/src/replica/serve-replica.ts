@@ -1,12 +1,5 @@
-import {
-  decodeNodeMessage,
-  encodeNodeMessage,
-  isStorageError,
-  type Nodes,
-  packError,
-  type SegmentId,
-  StorageError,
-} from '@robustmq/core';
+import { isStorageError, type Nodes, type SegmentId, StorageError } from '@robustmq/core';
+import { decodeNodeMessage, encodeNodeMessage, packError } from '@robustmq/core/internal/runtime';
 import { type AppendResponse, appendsService, decodeAppends, type SentAppend } from './append-message.ts';
 import { splitBatches } from './batches.ts';
 import type { AppendOptions, FillOptions, RaiseOptions, ReadOptions, ReplicaPort, Target } from './port.ts';

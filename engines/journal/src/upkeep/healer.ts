@@ -1,5 +1,6 @@
-import { isStorageError, type SegmentId, type StorageError, sleep } from '@robustmq/core';
-import { countMachines } from '@robustmq/core/internal';
+import { isStorageError, type SegmentId, type StorageError } from '@robustmq/core';
+import { countMachines } from '@robustmq/core/internal/broker';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { isDamage } from '../any-copy.ts';
 import { acceptsCopies, canReplace, ensembleOf, isAmong } from '../placement.ts';
 import type { Target } from '../replica/port.ts';

@@ -1,5 +1,6 @@
-import { type Clock, Pace, type SegmentId } from '@robustmq/core';
-import { countMachines } from '@robustmq/core/internal';
+import type { Clock, SegmentId } from '@robustmq/core';
+import { countMachines } from '@robustmq/core/internal/broker';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { ensembleOf, isAmong, type Member, maxReplicas, misplacedMembers } from '../placement.ts';
 import type { Disk } from '../rows.ts';
 import type { Placement, SegmentIndex } from './segment-index.ts';

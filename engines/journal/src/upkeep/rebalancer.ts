@@ -1,4 +1,5 @@
-import { type Counter, Pace, type SegmentId, sleep } from '@robustmq/core';
+import type { Counter, SegmentId } from '@robustmq/core';
+import { Pace, sleep } from '@robustmq/core/internal/runtime';
 import { acceptsCopies, canReplace, isAmong, type Member } from '../placement.ts';
 import { excessBytes, type Space, usedRatio } from '../space.ts';
 import type { Healer } from './healer.ts';

@@ -1,5 +1,5 @@
-import { type Clock, isStorageError, type Logger, type SegmentId, sleep } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal';
+import { type Clock, isStorageError, type Logger, type SegmentId } from '@robustmq/core';
+import { Condition, sleep } from '@robustmq/core/internal/runtime';
 import type { SegmentRow } from '../rows.ts';
 import type { SegmentRows } from '../segment-rows.ts';
 

@@ -1,4 +1,5 @@
-import { type Clock, StorageError, sleep } from '@robustmq/core';
+import { type Clock, StorageError } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import type { ByteThrottle } from '../replica/replica.ts';
 
 /** How long appends count as slow after a slow one was observed. */

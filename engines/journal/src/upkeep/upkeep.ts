@@ -2,11 +2,11 @@ import {
   type Counter,
   isStorageError,
   type MaintainOptions,
-  Pace,
   type SegmentConfigs,
   type SegmentId,
   type StorageError,
 } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { isAmong, type Member, maxReplicas, misplacedMembers } from '../placement.ts';
 import type { Disk, SegmentRow } from '../rows.ts';
 import type { KnownSegment } from '../segment-rows.ts';

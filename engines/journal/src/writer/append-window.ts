@@ -1,5 +1,6 @@
 import type { StorageError } from '@robustmq/core';
-import { Condition, type WriteListener } from '@robustmq/core/internal';
+import type { WriteListener } from '@robustmq/core/internal/engine';
+import { Condition } from '@robustmq/core/internal/runtime';
 import { WINDOW_BYTES } from '../limits.ts';
 import { holdBatch, isWorthSharing, releaseBatch } from '../replica/held-batches.ts';
 

@@ -1,5 +1,5 @@
-import { type Clock, isStorageError, StorageError, sleep } from '@robustmq/core';
-import { Backoff, Condition } from '@robustmq/core/internal';
+import { type Clock, isStorageError, StorageError } from '@robustmq/core';
+import { Backoff, Condition, sleep } from '@robustmq/core/internal/runtime';
 import { REPLICA_TIMEOUT_MS } from '../limits.ts';
 import { nextOf } from '../replica/batches.ts';
 import type { ReplicaPort, Target } from '../replica/port.ts';

@@ -21,7 +21,7 @@ import {
   registerBuiltIn,
   type WriteListener,
   WritePromise,
-} from '@robustmq/core/internal';
+} from '@robustmq/core/internal/engine';
 import type { CopyWriter } from '@robustmq/engine-segment-store';
 import type { Members } from '../members.ts';
 import { batchesBelow, nextOf, splitBatches } from '../replica/batches.ts';

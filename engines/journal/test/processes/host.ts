@@ -2,16 +2,9 @@
  * A child process that runs journal nodes, using its parent's Meta. It kills itself with SIGKILL when the parent dies.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import {
-  isStorageError,
-  lockDirectory,
-  nodeFileSystem,
-  noopMetrics,
-  silentLogger,
-  systemClock,
-  systemRandom,
-} from '@robustmq/core';
-import { FaultPlan, faultyFileSystem } from '@robustmq/core/testing';
+import { isStorageError, nodeFileSystem, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { lockDirectory } from '@robustmq/core/internal/runtime';
+import { FaultPlan, faultyFileSystem } from '@robustmq/core/internal/testing';
 import { RemoteMeta } from '../../../../conformance/src/process/remote-meta.ts';
 import { openLinked } from './linked.ts';
 

@@ -1,4 +1,4 @@
-import { hasRole } from '@robustmq/core';
+import { hasRole } from '@robustmq/core/internal/broker';
 import { segmentCodec } from '../../src/rows.ts';
 
 /**

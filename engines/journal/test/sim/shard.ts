@@ -1,4 +1,5 @@
-import { encodeBatch, sleep } from '@robustmq/core';
+import { encodeBatch } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 
 const CODES_NEEDING_OPERATOR = ['CORRUPT', 'SEGMENT_LOST', 'SEGMENT_UNKNOWN', 'FORMAT_TOO_NEW'];
 

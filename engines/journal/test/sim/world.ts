@@ -1,5 +1,8 @@
-import { hasRole, noopMetrics, readHeader, silentLogger, sleep } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { noopMetrics, readHeader, silentLogger } from '@robustmq/core';
+import { hasRole } from '@robustmq/core/internal/broker';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { MetaFaults } from '../../../../core/test/sim/faulty-meta.ts';
 import { Process } from '../../../../core/test/sim/process.ts';
 import { SERVICE_RETURNS_MS } from '../../../../test/support/service-returns.ts';

@@ -1,4 +1,5 @@
-import { BATCH_HEADER_BYTES, type BatchHeader, nextOffset, readHeader } from '@robustmq/core/batch';
+import { type BatchHeader, nextOffset, readHeader } from '@robustmq/core';
+import { BATCH_HEADER_BYTES } from '@robustmq/core/internal/batch';
 import type { Placement } from './format.ts';
 import { corruptImageError } from './image-error.ts';
 

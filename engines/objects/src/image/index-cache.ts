@@ -1,6 +1,6 @@
 import { crc32c } from '@node-rs/crc32';
 import { StorageError } from '@robustmq/core';
-import { unpooledCopy } from '@robustmq/core/internal';
+import { unpooledCopy } from '@robustmq/core/internal/runtime';
 import { LRUCache } from 'lru-cache';
 import { isSharedObject } from '../keys.ts';
 import { isAppended } from '../read/appended.ts';

@@ -15,7 +15,7 @@
  *
  * In stored keys and rows, `life` is the number of a writer session.
  */
-import { type RowCodec, rowCodec } from '@robustmq/core';
+import { type RowCodec, rowCodec } from '@robustmq/core/internal/meta';
 
 export interface MediumRow {
   readonly cluster: string;

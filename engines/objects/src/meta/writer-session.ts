@@ -1,4 +1,6 @@
-import { type Clock, type MetaGuard, type Random, type RetryingMeta, StorageError, timeToStore } from '@robustmq/core';
+import { type Clock, type MetaGuard, type Random, StorageError } from '@robustmq/core';
+import type { RetryingMeta } from '@robustmq/core/internal/meta';
+import { timeToStore } from '@robustmq/core/internal/runtime';
 import { logObject } from '../keys.ts';
 import { deadCodec, deadKey, reservationCodec, reservationKey, sessionCodec, sessionKey } from './rows.ts';
 

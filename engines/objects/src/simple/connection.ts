@@ -1,5 +1,5 @@
 import type { ArchiveContext } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { ObjectSettings } from '../settings.ts';
 import { withDeadline } from '../store/deadline.ts';
 import { type CallOptions, StoreError, type StoreErrorKind, wasNeverSent } from '../store/port.ts';

@@ -1,5 +1,5 @@
-import { type Clock, type Random, sleep } from '@robustmq/core';
-import { Backoff } from '@robustmq/core/internal';
+import type { Clock, Random } from '@robustmq/core';
+import { Backoff, sleep } from '@robustmq/core/internal/runtime';
 
 const FIRST_DELAY_MS = 50;
 const MAX_DELAY_MS = 3000;

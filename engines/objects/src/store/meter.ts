@@ -1,5 +1,5 @@
 import type { Counter, Histogram, Metrics, SegmentUsage } from '@robustmq/core';
-import { BILLED_GB } from '@robustmq/core/internal';
+import { BILLED_GB } from '@robustmq/core/internal/engine';
 import type { Prices } from '../settings.ts';
 import type { Shares } from './retrying-options.ts';
 

@@ -1,5 +1,5 @@
-import { type Clock, StorageError, sleep } from '@robustmq/core';
-import { Semaphore } from '@robustmq/core/internal';
+import { type Clock, StorageError } from '@robustmq/core';
+import { Semaphore, sleep } from '@robustmq/core/internal/runtime';
 import type { Priority } from './retrying-options.ts';
 
 export interface PrioritySettings {

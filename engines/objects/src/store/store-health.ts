@@ -1,5 +1,5 @@
 import { type Clock, describeError, type EngineHealth, type StorageError, type Timer } from '@robustmq/core';
-import { Backoff } from '@robustmq/core/internal';
+import { Backoff } from '@robustmq/core/internal/runtime';
 import type { StoreErrorKind } from './port.ts';
 
 /**

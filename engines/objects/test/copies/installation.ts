@@ -1,6 +1,8 @@
 /** One or three simulated nodes whose disks can be copied, with the startup steps that a server has for stores. */
-import { noopMetrics, sleep } from '@robustmq/core';
-import { inspectSegment, readChunk, resumeFromBackup, StoreLeases } from '@robustmq/core/internal';
+import { noopMetrics } from '@robustmq/core';
+import { StoreLeases } from '@robustmq/core/internal/engine';
+import { inspectSegment, readChunk, resumeFromBackup } from '@robustmq/core/internal/recovery';
+import { sleep } from '@robustmq/core/internal/runtime';
 import memoryEngine from '@robustmq/engine-memory';
 import { segmentCodec } from '../../../../core/src/chain/chain.ts';
 import { POLICY, YearCluster } from '../year/cluster.ts';

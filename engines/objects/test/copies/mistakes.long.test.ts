@@ -1,6 +1,6 @@
 /** Operators' mistakes with copies, backups and buckets. Each check compares a consumer with what was acknowledged. */
 import { encodeBatch } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { cases, seed } from '../../../../test/support/seeds.ts';

@@ -1,5 +1,5 @@
 import { encodeBatch } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { Installation } from './installation.ts';

@@ -1,6 +1,6 @@
 /** A store acknowledges a copy, and keeps one wrong byte of it. */
 import { encodeBatch } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { YearCluster } from '../year/cluster.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';

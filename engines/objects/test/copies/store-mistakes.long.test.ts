@@ -3,8 +3,8 @@
  * Its topic loses nothing that the bucket has kept, no other topic ever stops, and a warning comes before any outage.
  */
 import { encodeBatch, StorageError } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
-import { SeededRandom } from '@robustmq/core/testing';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { describe, expect, test } from 'vitest';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { cases, seed } from '../../../../test/support/seeds.ts';

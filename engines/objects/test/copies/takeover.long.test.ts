@@ -1,5 +1,5 @@
 import { encodeBatch, StorageError } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { skipShards } from '../../../../core/src/recovery/lost-commits.ts';
 import { skipsFor } from '../../../../core/src/recovery/skips.ts';

@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, test } from 'vitest';
 import { GrowingFile } from '../../src/log/growing-file.ts';
 import type { RetryingStore } from '../../src/store/retrying.ts';

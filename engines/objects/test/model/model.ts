@@ -4,9 +4,16 @@
  * Every acknowledged record must be stored exactly once at its offset, and at the end the bucket must contain no
  * unreferenced object.
  */
-import { encodeBatch, isStorageError, type SegmentReader, type SegmentWriter } from '@robustmq/core';
-import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import {
+  decodeRecords,
+  encodeBatch,
+  forEachBatch,
+  isStorageError,
+  type SegmentReader,
+  type SegmentWriter,
+} from '@robustmq/core';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { withBaseOffset } from '../../../../conformance/src/batches.ts';
 import { segmentKey } from '../../src/meta/rows.ts';
 import { Bucket } from '../support/bucket.ts';

@@ -7,7 +7,7 @@ import {
   StorageError,
   silentLogger,
 } from '@robustmq/core';
-import type { SeededRandom } from '@robustmq/core/testing';
+import type { SeededRandom } from '@robustmq/core/internal/testing';
 import type { ObjectBackend } from '../../src/backend.ts';
 import type { ObjectSettings } from '../../src/settings.ts';
 import { backendOf, fileBackendOf } from '../support/backend.ts';

@@ -1,5 +1,6 @@
 import { noopMetrics, silentLogger } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { defineObjectEngine } from '../../src/index.ts';
 import { batch } from '../batches.ts';

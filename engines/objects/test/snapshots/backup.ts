@@ -1,7 +1,14 @@
 /** Scheduled snapshots of a simulated cluster, into a store that counts its requests. */
-import { StorageError, sleep } from '@robustmq/core';
-import { newestSnapshot, SnapshotSchedule, TopicRestores } from '@robustmq/core/internal/snapshot';
-import { foldersIn, restoreSnapshot, snapshotsIn } from '@robustmq/core/snapshot';
+import { StorageError } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
+import {
+  foldersIn,
+  newestSnapshot,
+  restoreSnapshot,
+  SnapshotSchedule,
+  snapshotsIn,
+  TopicRestores,
+} from '@robustmq/core/internal/snapshot';
 import { readSchedule } from '../../../../core/src/snapshot/scheduled/row.ts';
 import { POLICY, type YearCluster } from '../year/cluster.ts';
 import { DAY, MINUTE } from '../year/skipping-clock.ts';

@@ -1,6 +1,7 @@
 /** Random settings, transactions and crashes. A restore is compared with what the clients were told. */
-import { encodeBatch, sleep } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { encodeBatch } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { cases, seed } from '../../../../test/support/seeds.ts';

@@ -1,6 +1,7 @@
 /** What stores keep for scheduled snapshots, and for how long. */
 import { silentLogger } from '@robustmq/core';
-import { KeptSegments, servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { KeptSegments } from '@robustmq/core/internal/topics';
 import { expect, test, vi } from 'vitest';
 import { readReferences } from '../../../../core/src/chain/references.ts';
 import { keepInLog } from '../../../../core/src/shard/upkeep/keep.ts';

@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { pruneSnapshots, verifySnapshot } from '@robustmq/core/snapshot';
+import { pruneSnapshots, verifySnapshot } from '@robustmq/core/internal/snapshot';
 import { expect, test } from 'vitest';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { keysOf, open } from './world.ts';

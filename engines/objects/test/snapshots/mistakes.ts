@@ -1,5 +1,5 @@
 /** A simulated cluster whose topic `orders` is backed up, and the mistakes that an operator can make with it. */
-import { servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
 import { KeptSegments } from '../../../../core/src/topics/kept-segments.ts';
 import { readAll } from '../../../../core/test/storage/harness.ts';
 import { HOUR, MINUTE } from '../year/skipping-clock.ts';

@@ -1,6 +1,6 @@
 /** Several clusters in one backup store. */
 import { StorageError } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { YearCluster } from '../year/cluster.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';

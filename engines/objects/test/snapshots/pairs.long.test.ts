@@ -1,7 +1,9 @@
 /** Loses history twice, and continues with each pair of procedures. Clients must never get a number a second time. */
-import { encodeBatch, foundCluster, rowCodec } from '@robustmq/core';
-import { skipLostCommits } from '@robustmq/core/internal';
-import { SeededRandom } from '@robustmq/core/testing';
+import { encodeBatch } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal/cluster';
+import { rowCodec } from '@robustmq/core/internal/meta';
+import { skipLostCommits } from '@robustmq/core/internal/recovery';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { addGaps } from '../../../../core/src/recovery/restored-disk.ts';
 import { SCHEMA_HEAD } from '../../../../core/src/recovery/schema-rows.ts';
@@ -157,7 +159,7 @@ class World {
   /** A restore yields a single node, and `cluster recover` needs a cluster. */
   async found(): Promise<void> {
     this.site.kill();
-    await foundCluster(this.site.meta, { id: this.backup.id, founder: 1, random: this.random });
+    await initCluster(this.site.meta, { id: this.backup.id, founder: 1, random: this.random });
     await this.site.boot();
     await this.site.pass(2000);
   }

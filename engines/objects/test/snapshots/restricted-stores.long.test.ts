@@ -1,7 +1,7 @@
 /** Backup stores that refuse to overwrite or delete, or that delete by themselves. */
 import { createHash, subtle } from 'node:crypto';
 import { StorageError } from '@robustmq/core';
-import { verifySnapshot } from '@robustmq/core/snapshot';
+import { verifySnapshot } from '@robustmq/core/internal/snapshot';
 import { beforeEach, expect, test, vi } from 'vitest';
 import { SnapshotFolder } from '../../../../core/src/snapshot/folder.ts';
 import { decodeManifest, nameAt } from '../../../../core/src/snapshot/format.ts';

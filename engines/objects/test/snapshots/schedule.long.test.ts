@@ -1,5 +1,6 @@
-import { StorageError, sleep } from '@robustmq/core';
-import { pruneSnapshots, restoreSnapshot, verifySnapshot } from '@robustmq/core/snapshot';
+import { StorageError } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { pruneSnapshots, restoreSnapshot, verifySnapshot } from '@robustmq/core/internal/snapshot';
 import { expect, test } from 'vitest';
 import { ProducerIds } from '../../../../core/src/topics/producer-ids.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';

@@ -1,6 +1,7 @@
-import { encodeBatch, sleep } from '@robustmq/core';
-import { takeSnapshot } from '@robustmq/core/snapshot';
-import { SeededRandom } from '@robustmq/core/testing';
+import { encodeBatch } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { takeSnapshot } from '@robustmq/core/internal/snapshot';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { YearCluster } from '../year/cluster.ts';
 import { MINUTE } from '../year/skipping-clock.ts';

@@ -1,5 +1,5 @@
 import { isStorageError } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { cases } from '../../../../test/support/seeds.ts';

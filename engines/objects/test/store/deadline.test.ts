@@ -1,4 +1,4 @@
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { withDeadline } from '../../src/store/deadline.ts';
 import { StoreError } from '../../src/store/port.ts';

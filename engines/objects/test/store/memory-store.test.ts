@@ -1,4 +1,4 @@
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, test } from 'vitest';
 import { Bucket, type BucketOptions } from '../support/bucket.ts';
 import { HEAVY_FAULTS, NO_FAULTS } from '../support/fault-profile.ts';

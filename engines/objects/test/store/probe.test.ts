@@ -1,4 +1,4 @@
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { PROBE_REQUESTS, probeConditionalCreates } from '../../src/store/probe.ts';
 import { Bucket } from '../support/bucket.ts';

@@ -1,5 +1,5 @@
 import { type EngineHealth, isStorageError, noopMetrics, type SegmentUsage } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { describe, expect, test, vi } from 'vitest';
 import type { ObjectSettings } from '../../src/settings.ts';
 import { RequestBudget } from '../../src/store/budget.ts';

@@ -1,5 +1,5 @@
 /** What must hold in the simulated year. Each violation starts with the name of its check. */
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { readAll } from '../../../../core/test/storage/harness.ts';
 import { DEFAULTS } from './cluster.ts';
 import { type Entry, type Ledger, type ShardLedger, valueFor } from './ledger.ts';

@@ -1,16 +1,7 @@
 /** Nodes with the real core and object engine, and the default settings of the configuration schema. */
-import {
-  defineEngine,
-  ENGINE_API_VERSION,
-  foundCluster,
-  noopMetrics,
-  openArchive,
-  openInstance,
-  openStorage,
-  restoreArchive,
-  silentLogger,
-} from '@robustmq/core';
-import { manifestToRestore, RestoreChecks } from '@robustmq/core/internal';
+import { defineEngine, ENGINE_API_VERSION, noopMetrics, openInstance, openStorage, silentLogger } from '@robustmq/core';
+import { manifestToRestore, openArchive, RestoreChecks, restoreArchive } from '@robustmq/core/internal/archive';
+import { initCluster } from '@robustmq/core/internal/cluster';
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { headCodec, segmentCodec } from '../../../../core/src/chain/chain.ts';
@@ -85,7 +76,7 @@ export class YearCluster {
   }
 
   async found(size: number): Promise<void> {
-    await foundCluster(this.meta, { id: 'year', founder: 1, random: this.random });
+    await initCluster(this.meta, { id: 'year', founder: 1, random: this.random });
     for (let id = 1; id <= size; id++) await this.start(id);
     await this.clock.advance(2000);
   }

@@ -1,6 +1,6 @@
 /** Compacted topics with an archive. Consumers and restores are compared with what producers were told. */
 import { encodeBatch } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { linkParticipants } from '../../../../core/src/archive/links.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';

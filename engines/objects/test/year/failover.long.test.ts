@@ -1,4 +1,4 @@
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { describe, expect, it } from 'vitest';
 import { batch, readAll } from '../../../../core/test/storage/harness.ts';
 import { type StoreKind, YearCluster } from './cluster.ts';

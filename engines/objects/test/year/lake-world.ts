@@ -1,6 +1,6 @@
 /** Nodes with store leases on the virtual clock, and ways to harm their store `lake`. */
 import { encodeBatch } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { readAll } from '../../../../core/test/storage/harness.ts';
 import { Installation } from '../copies/installation.ts';
 

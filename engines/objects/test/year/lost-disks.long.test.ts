@@ -1,6 +1,7 @@
 /** All disks are lost at some moment. A consumer of the restored node is compared with what producers were told. */
-import { encodeBatch, sleep } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { encodeBatch } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { describe, expect, test } from 'vitest';
 import { linkParticipants } from '../../../../core/src/archive/links.ts';
 import { at as copied, mirrorOn } from '../../../../core/test/mirror/source-log.ts';

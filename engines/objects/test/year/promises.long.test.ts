@@ -2,9 +2,10 @@
  * Random settings and transactions. A restore must have what a `read_committed` consumer saw and the settings promise,
  * unless the status said otherwise beforehand.
  */
-import { encodeBatch, sleep } from '@robustmq/core';
-import { SchemaCopies } from '@robustmq/core/internal';
-import { SeededRandom } from '@robustmq/core/testing';
+import { encodeBatch } from '@robustmq/core';
+import { SchemaCopies } from '@robustmq/core/internal/archive';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { SchemaStore } from '../../../../brokers/common/src/schemas/store.ts';
 import { linkParticipants } from '../../../../core/src/archive/links.ts';

@@ -1,5 +1,5 @@
-import { sleep } from '@robustmq/core';
-import { RestoreChecks } from '@robustmq/core/internal';
+import { RestoreChecks } from '@robustmq/core/internal/archive';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { expect, test } from 'vitest';
 import { SchemaStore } from '../../../../brokers/common/src/schemas/store.ts';
 import { decodeDocument, encodeDocument } from '../../../../core/src/archive/manifest.ts';

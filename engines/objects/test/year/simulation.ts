@@ -1,5 +1,5 @@
 /** Weeks of three nodes with three tiers. The same seed gives the same run. */
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { Backup } from '../snapshots/backup.ts';
 import { Checks, day } from './checks.ts';
 import { YearCluster } from './cluster.ts';

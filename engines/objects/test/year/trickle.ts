@@ -3,7 +3,7 @@
  * `archive.after` seals its segment, for a week. Fails if a shard then has more than 64 segments.
  */
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { batch, readAll } from '../../../../core/test/storage/harness.ts';
 import { DEFAULTS, YearCluster } from './cluster.ts';
 import { DAY, MINUTE } from './skipping-clock.ts';

@@ -1,5 +1,5 @@
 /** Nodes on the virtual clock with the topic `t`, which has `archive: { to: lake, within: 1m }`. */
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { batch, readAll } from '../../../../core/test/storage/harness.ts';
 import { YearCluster } from './cluster.ts';
 import { MINUTE } from './skipping-clock.ts';

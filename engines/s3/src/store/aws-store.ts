@@ -3,17 +3,19 @@ import { Agent as HttpsAgent } from 'node:https';
 import { Readable } from 'node:stream';
 import type * as S3 from '@aws-sdk/client-s3';
 import type { Clock } from '@robustmq/core';
-import type { CallOptions, ListOptions, ObjectInfo, ObjectStore, PutOptions } from '@robustmq/engine-objects';
 import {
-  COMPLETION_MS,
+  type CallOptions,
   checkRange,
   checkTail,
-  maxConnections,
+  type ListOptions,
+  type ObjectInfo,
+  type ObjectStore,
+  type PutOptions,
   readBody,
   StoreError,
-  toSingleBuffer,
   withDeadline,
 } from '@robustmq/engine-objects';
+import { COMPLETION_MS, maxConnections, toSingleBuffer } from '@robustmq/engine-objects/internal';
 import { type S3Settings, storageClassOf } from '../settings.ts';
 import { BucketTraits } from './bucket-traits.ts';
 import { DEFAULT_REGION, headOrAbsent, ignoreAlreadyOwned, ignoreNotFound, noResult, storeError } from './classify.ts';

@@ -1,4 +1,5 @@
-import { StoreError, type StoreErrorKind, wasNeverSent } from '@robustmq/engine-objects';
+import { StoreError, type StoreErrorKind } from '@robustmq/engine-objects';
+import { wasNeverSent } from '@robustmq/engine-objects/internal';
 
 /** What a client library knows of a failed request. */
 export interface Failure {

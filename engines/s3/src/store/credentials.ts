@@ -1,5 +1,5 @@
 import type { Clock } from '@robustmq/core';
-import { errorMessage, renewing } from '@robustmq/core/internal';
+import { errorMessage, renewing } from '@robustmq/core/internal/runtime';
 import { StoreError } from '@robustmq/engine-objects';
 import type { S3Settings } from '../settings.ts';
 

@@ -4,19 +4,17 @@ import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import type { Clock } from '@robustmq/core';
 import {
   type CallOptions,
-  COMPLETION_MS,
   checkRange,
   checkTail,
   type ListOptions,
-  maxConnections,
   type ObjectInfo,
   type ObjectStore,
   type PutOptions,
   readBody,
   StoreError,
-  toSingleBuffer,
   withDeadline,
 } from '@robustmq/engine-objects';
+import { COMPLETION_MS, maxConnections, toSingleBuffer } from '@robustmq/engine-objects/internal';
 import type { Client } from 'minio';
 import { type S3Settings, storageClassOf } from '../settings.ts';
 import { BucketTraits } from './bucket-traits.ts';

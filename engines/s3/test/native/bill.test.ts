@@ -1,5 +1,6 @@
 import { type Counter, type Metrics, noopMetrics, type SegmentUsage, silentLogger, systemClock } from '@robustmq/core';
-import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type S3Proxy, s3Proxy } from '../../../../test/support/servers/s3-proxy.ts';
 import type { S3Kind } from '../../../../test/support/servers/s3-request.ts';

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock, systemRandom } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Bucket } from '../../../objects/test/support/bucket.ts';
 import { checkSettings, type S3Settings } from '../../src/settings.ts';

@@ -3,7 +3,7 @@
  * layout.
  */
 
-import { int32At, int64At } from '@robustmq/core/batch';
+import { int32At, int64At } from '@robustmq/core/internal/batch';
 
 export function baseOffsetAt(bytes: Uint8Array, at: number): number {
   return int64At(bytes, at);

@@ -1,5 +1,5 @@
 import { crc32c } from '@node-rs/crc32';
-import { crc32cSmall } from '@robustmq/core/crc32c';
+import { crc32cSmall } from '@robustmq/core/internal/batch';
 import { BATCH_HEAD_BYTES, ENTRY_HEADER_BYTES, type EntryHeader, KIND } from './frames.ts';
 
 /** Whether the body after the header at `at` is intact: checks its CRC and, for an append, the CRC of each batch. */

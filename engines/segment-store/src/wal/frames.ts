@@ -23,7 +23,7 @@
  * own CRC covers the rest.
  */
 // the WAL thread does not need the native CRC, and starts 10% faster without it
-import { crc32cSmall } from '@robustmq/core/crc32c';
+import { crc32cSmall } from '@robustmq/core/internal/batch';
 
 export const WAL_MAGIC = 0x57514d52;
 export const WAL_VERSION = 1;

@@ -1,4 +1,4 @@
-import type { SyncFileSystem } from '@robustmq/core';
+import type { SyncFileSystem } from '@robustmq/core/internal/runtime';
 import { CONTROL, type FileGrant, type WorkerStart } from './channel.ts';
 import { GROUP_HEADER_BYTES, groupFileBytes, HeaderWriter, SECTOR_BYTES } from './frames.ts';
 

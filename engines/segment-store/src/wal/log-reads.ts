@@ -1,5 +1,5 @@
 import { type FileHandle, type FileSystem, StorageError } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal';
+import { Condition } from '@robustmq/core/internal/runtime';
 import { isMissing } from '../durable-file.ts';
 
 /** WAL files that are open for reading, with one reference-counted handle each. */

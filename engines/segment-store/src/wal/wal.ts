@@ -1,7 +1,7 @@
 import { crc32c } from '@node-rs/crc32';
 import type { Clock, StorageError, Timer } from '@robustmq/core';
-import { crc32cSmall } from '@robustmq/core/crc32c';
-import { Condition, LinkedQueue } from '@robustmq/core/internal';
+import { crc32cSmall } from '@robustmq/core/internal/batch';
+import { Condition, LinkedQueue } from '@robustmq/core/internal/runtime';
 import type { FromWorker } from './channel.ts';
 import type { FilePreparer } from './file-preparer.ts';
 import { BATCH_HEAD_BYTES, entryBytes, HeaderWriter, KIND } from './frames.ts';

@@ -3,7 +3,7 @@
  * progress.
  */
 import { type MessagePort, receiveMessageOnPort, workerData } from 'node:worker_threads';
-import type { SyncFileSystem } from '@robustmq/core';
+import type { SyncFileSystem } from '@robustmq/core/internal/runtime';
 import { CONTROL, type FromWorker, type ToWorker, type WorkerStart } from './channel.ts';
 import { GroupWriter, NoSpaceError } from './group-writer.ts';
 

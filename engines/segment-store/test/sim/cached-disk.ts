@@ -1,4 +1,5 @@
-import type { FileHandle, FileSystem, SyncFileSystem } from '@robustmq/core';
+import type { FileHandle, FileSystem } from '@robustmq/core';
+import type { SyncFileSystem } from '@robustmq/core/internal/runtime';
 import { errorWithCode, MemoryDisk } from '../memory-disk.ts';
 
 /**

@@ -1,5 +1,5 @@
-import { sleep } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { batch } from '../batches.ts';
 import { loadFileSystem } from '../inline-wal-worker.ts';
 import { openInMemory } from '../memory-engine.ts';

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
-import { type FileSystem, isDiskFull, StorageError, type SyncFileSystem } from '@robustmq/core';
+import { type FileSystem, isDiskFull, StorageError } from '@robustmq/core';
+import type { SyncFileSystem } from '@robustmq/core/internal/runtime';
 import { type Frame, type HardState, type LogView, readFrame, splitFrames } from '@robustmq/raft-core';
 import { EntryIndex } from './entries.ts';
 import { bodyOf, encodeRecord, isTornWrite, type LogPosition, readRecord, SECTOR_BYTES } from './record.ts';

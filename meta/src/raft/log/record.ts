@@ -15,7 +15,7 @@
 
 import { crc32c } from '@node-rs/crc32';
 import { StorageError } from '@robustmq/core';
-import { crc32cSmall } from '@robustmq/core/crc32c';
+import { crc32cSmall } from '@robustmq/core/internal/batch';
 import type { Frame, HardState } from '@robustmq/raft-core';
 
 const MAGIC = 0x00524d52;

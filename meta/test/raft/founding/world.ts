@@ -2,7 +2,7 @@
  * Simulates nodes with `meta.addrs` that start in any order, crash and lose their disks, on a network that loses and
  * delays messages. The founding decision and the choice of voters are the real code. Raft is only a quorum rule.
  */
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import * as real from '../../../src/raft/founding.ts';
 import { nextChange } from '../../../src/raft/member-rows.ts';
 

@@ -1,6 +1,6 @@
 import { registerHooks } from 'node:module';
 import { basename } from 'node:path';
-import { LevelWrites } from '@robustmq/core/internal';
+import { LevelWrites } from '@robustmq/core/internal/runtime';
 
 const META = new URL('../../../', import.meta.url).href;
 const MEMORY_LEVEL = new URL('./memory-level.ts', import.meta.url).href;

@@ -1,5 +1,6 @@
-import { nodeFileSystem, sleep } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { nodeFileSystem } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { memberCodec } from '../../../src/raft/member-rows.ts';
 import { survivors } from '../survivors.ts';
 import { History } from './history.ts';

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { ProposalDropped } from '@robustmq/raft-core';
 import { RaftLog } from '../../../src/raft/log/raft-log.ts';
 import { survivors } from '../survivors.ts';

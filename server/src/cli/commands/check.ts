@@ -1,5 +1,5 @@
-import type { Config } from '@robustmq/core/config';
-import { errorMessage } from '@robustmq/core/internal';
+import type { Config } from '@robustmq/core/internal/config';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { raftDirOf } from '../../node/data-directory.ts';
 import { CONFIG_FLAGS, type Command, JSON_FLAG, printResult, printWarnings } from '../command.ts';
 import { configure, unusedFileWarnings } from '../configure.ts';

@@ -1,7 +1,8 @@
 import { resolve } from 'node:path';
 import { RobustError } from '@robustmq/core';
-import { composeSchema, configLines, configValues } from '@robustmq/core/config';
 import { openFile } from '@robustmq/core/internal/cli';
+import { configLines, configValues } from '@robustmq/core/internal/config';
+import { composeSchema } from '@robustmq/core/internal/settings';
 import { stringify } from 'yaml';
 import { CONFIG_FLAGS, type Command, EXIT, JSON_FLAG } from '../command.ts';
 import { configure } from '../configure.ts';

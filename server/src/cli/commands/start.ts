@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
-import type { Config } from '@robustmq/core/config';
 import { RobustError } from '@robustmq/core/internal/cli';
+import type { Config } from '@robustmq/core/internal/config';
 import type { Bootstrap } from '@robustmq/meta';
 import { CONFIG_FLAGS, type Command, EXIT, type Flags } from '../command.ts';
 import { configure, unusedFileWarnings } from '../configure.ts';

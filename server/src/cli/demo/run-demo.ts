@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { RobustError, systemClock } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { createLogger } from '../../node/logger.ts';
 import { startNode } from '../../node/node.ts';
 import { nodeConfig } from '../../node/node-config.ts';

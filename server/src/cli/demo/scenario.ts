@@ -1,7 +1,7 @@
 /** The demo's configuration, topics and clients. */
 import type { Clock, Logger } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
 import { sleep } from '@robustmq/core/internal/cli';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { QUEUES, TOPICS } from '../../admin/paths.ts';
 import { DEMO_TOPIC } from '../../features/registry.ts';
 import type { AdminClient } from '../admin-client.ts';

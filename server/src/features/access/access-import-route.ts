@@ -1,8 +1,9 @@
-import { type Access, checkRule, DEFAULT_TENANT } from '@robustmq/broker-common';
-import { HASH_ALGORITHMS } from '@robustmq/broker-common/internal';
-import { type JsonSchema, ROLES, type Role, RULE_OPERATIONS, RULE_RESOURCES } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
-import { clientPorts } from '@robustmq/core/internal';
+import { type Access, checkRule, HASH_ALGORITHMS } from '@robustmq/broker-common/internal/access';
+import { DEFAULT_TENANT } from '@robustmq/broker-common/internal/topics';
+import type { JsonSchema, Role } from '@robustmq/core';
+import { ROLES, RULE_OPERATIONS, RULE_RESOURCES } from '@robustmq/core/internal/broker';
+import type { Config } from '@robustmq/core/internal/config';
+import { clientPorts } from '@robustmq/core/internal/settings';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

@@ -1,5 +1,5 @@
 /** Users and rules as the Admin API represents them. */
-import type { ImportedUser, ImportOptions, Rule, UserImportResult } from '@robustmq/broker-common';
+import type { ImportedUser, ImportOptions, Rule, UserImportResult } from '@robustmq/broker-common/internal/access';
 import type { JsonSchema, Quota, Role } from '@robustmq/core';
 import { ROLES } from '@robustmq/core/internal/cli';
 import { objectSchema } from '../../admin/object-schema.ts';

@@ -1,7 +1,15 @@
-import { type Access, checkRule, type Rule, rulesOf, type UserChange } from '@robustmq/broker-common';
-import { AccessStore, userUnknown } from '@robustmq/broker-common/internal';
+import {
+  type Access,
+  AccessStore,
+  checkRule,
+  type Rule,
+  rulesOf,
+  type UserChange,
+  userUnknown,
+} from '@robustmq/broker-common/internal/access';
 import type { Operation, Quota, Resource } from '@robustmq/core';
-import { RULE_SCHEMA, type RuleValues, validateData } from '@robustmq/core/config';
+import { validateData } from '@robustmq/core/internal/config';
+import { RULE_SCHEMA, type RuleValues } from '@robustmq/core/internal/settings';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

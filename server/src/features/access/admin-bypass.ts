@@ -1,7 +1,7 @@
-import { type Access, DEFAULT_TENANT } from '@robustmq/broker-common';
-import { PasswordChecks } from '@robustmq/broker-common/internal';
+import { type Access, PasswordChecks } from '@robustmq/broker-common/internal/access';
+import { DEFAULT_TENANT } from '@robustmq/broker-common/internal/topics';
 import type { Clock, Logger, Login } from '@robustmq/core';
-import { servicesOf, settlesWithin } from '@robustmq/core/internal';
+import { servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
 
 const ATTRIBUTE = 'access.hook';
 const MAX_DENIED_HOSTS = 100;

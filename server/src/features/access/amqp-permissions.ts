@@ -1,6 +1,11 @@
 /** RabbitMQ's permissions in the Admin API's answers about access. The management API changes them. */
-import { type Access, DEFAULT_TENANT } from '@robustmq/broker-common';
-import { AmqpPermissions, type AmqpResource, type AmqpVerdict } from '@robustmq/broker-common/internal';
+import {
+  type Access,
+  AmqpPermissions,
+  type AmqpResource,
+  type AmqpVerdict,
+} from '@robustmq/broker-common/internal/access';
+import { DEFAULT_TENANT } from '@robustmq/broker-common/internal/topics';
 import type { Operation } from '@robustmq/core';
 import { invalidRequest } from '../../admin/errors.ts';
 import { compareText, type ListOrder } from '../../admin/sorted-page.ts';

@@ -1,8 +1,9 @@
 import { open } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { type AuditEvent, LogLimit } from '@robustmq/broker-common';
-import { type Clock, type Logger, nodeFileSystem, sleep } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import type { AuditEvent } from '@robustmq/broker-common/internal/access';
+import { LogLimit } from '@robustmq/broker-common/internal/net';
+import { type Clock, type Logger, nodeFileSystem } from '@robustmq/core';
+import { settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import type { Problem } from '../../node/readiness.ts';
 import { whyFailed } from './why-failed.ts';
 

@@ -1,9 +1,13 @@
-import type { Access } from '@robustmq/broker-common';
-import { isWorkingAdmin, newPassword, PasswordChecks, PasswordRevocations } from '@robustmq/broker-common/internal';
+import {
+  type Access,
+  isWorkingAdmin,
+  newPassword,
+  PasswordChecks,
+  PasswordRevocations,
+} from '@robustmq/broker-common/internal/access';
 import { RobustError } from '@robustmq/core';
-import type { Config, ConfigIssue } from '@robustmq/core/config';
-import { servicesOf } from '@robustmq/core/internal';
-import { unexpandedAdminPasswords } from '@robustmq/core/internal/config';
+import { type Config, type ConfigIssue, unexpandedAdminPasswords } from '@robustmq/core/internal/config';
+import { servicesOf } from '@robustmq/core/internal/runtime';
 import { issueAt } from '../../node/issue-at.ts';
 import type { Problem } from '../../node/readiness.ts';
 import { MONITOR_USER } from './monitor-user.ts';

@@ -1,9 +1,10 @@
 import { createHash } from 'node:crypto';
 import { unescape as decode } from 'node:querystring';
-import type { ExternalAuthenticator } from '@robustmq/broker-common';
-import { type Clock, type Logger, type Login, type Principal, ROLES, RobustError, type Role } from '@robustmq/core';
-import type { HookValues } from '@robustmq/core/config';
-import { lruCache } from '@robustmq/core/internal';
+import type { ExternalAuthenticator } from '@robustmq/broker-common/internal/access';
+import { type Clock, type Logger, type Login, type Principal, RobustError, type Role } from '@robustmq/core';
+import { ROLES } from '@robustmq/core/internal/broker';
+import { lruCache } from '@robustmq/core/internal/runtime';
+import type { HookValues } from '@robustmq/core/internal/settings';
 import type { Problem } from '../../node/readiness.ts';
 import type { AdminBypass } from './admin-bypass.ts';
 import { whyFailed } from './why-failed.ts';

@@ -1,6 +1,8 @@
-import { ANONYMOUS, DelayedMessages } from '@robustmq/broker-common';
-import { AmqpPermissions, hasDeadLetterAuthor } from '@robustmq/broker-common/internal';
-import type { Config } from '@robustmq/core/config';
+import { AmqpPermissions } from '@robustmq/broker-common/internal/access';
+import { DelayedMessages } from '@robustmq/broker-common/internal/delayed';
+import { hasDeadLetterAuthor } from '@robustmq/broker-common/internal/queue';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
+import type { Config } from '@robustmq/core/internal/config';
 import type { AdminContext } from '../../admin/context.ts';
 import type { NodeParts } from '../../node/node-parts.ts';
 import { warnOfNames } from './name-warning.ts';

@@ -1,9 +1,8 @@
 /** The user that `access.monitorPassword` defines for Prometheus and lag monitors. */
-import type { Access } from '@robustmq/broker-common';
-import { PasswordChecks } from '@robustmq/broker-common/internal';
+import { type Access, PasswordChecks } from '@robustmq/broker-common/internal/access';
 import type { AccessRule, Logger } from '@robustmq/core';
-import type { AccessValues } from '@robustmq/core/config';
-import { servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import type { AccessValues } from '@robustmq/core/internal/settings';
 
 /** A plain `monitor` could be an existing user, whose password and role the setting would replace. */
 export const MONITOR_USER = 'robust-monitor';

@@ -1,4 +1,4 @@
-import { topicFilterProblem } from '@robustmq/broker-common';
+import { topicFilterProblem } from '@robustmq/broker-common/internal/topics';
 import type { Principal, Resource } from '@robustmq/core';
 import type { AdminContext } from '../../admin/context.ts';
 

@@ -1,4 +1,4 @@
-import { Loop } from '@robustmq/core/internal';
+import { Loop } from '@robustmq/core/internal/runtime';
 import type { NodeParts } from '../../node/node-parts.ts';
 
 const INTERVAL_MS = 2000;

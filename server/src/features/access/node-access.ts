@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
-import { Access, type ExternalAuthenticator, rulesOf } from '@robustmq/broker-common';
+import { Access, type ExternalAuthenticator, rulesOf } from '@robustmq/broker-common/internal/access';
 import type { Clock, Logger, Random } from '@robustmq/core';
-import type { AccessValues, Config } from '@robustmq/core/config';
-import { anonymousOf } from '@robustmq/core/internal';
+import type { Config } from '@robustmq/core/internal/config';
+import { type AccessValues, anonymousOf } from '@robustmq/core/internal/settings';
 import type { Problem } from '../../node/readiness.ts';
 import { AdminBypass } from './admin-bypass.ts';
 import { AuditLog } from './audit-log.ts';

@@ -1,5 +1,5 @@
-import { clientPorts, exposedPorts } from '@robustmq/core/internal';
 import { failOn } from '@robustmq/core/internal/config';
+import { clientPorts, exposedPorts } from '@robustmq/core/internal/settings';
 import type { NodeParts } from '../../node/node-parts.ts';
 import type { ReloadStep } from '../../node/reload.ts';
 import { generateAdmin, unusedAdminPassword, useAdminPassword } from './first-admin.ts';

@@ -1,4 +1,4 @@
-import type { Access } from '@robustmq/broker-common';
+import type { Access } from '@robustmq/broker-common/internal/access';
 import type { Authorizer } from '@robustmq/core';
 
 /** An authorizer that does not audit its permission checks, for callers that report each change after making it. */

@@ -1,7 +1,6 @@
-import type { Access } from '@robustmq/broker-common';
-import { AccessStore } from '@robustmq/broker-common/internal';
-import type { AccessValues } from '@robustmq/core/config';
-import { Loop } from '@robustmq/core/internal';
+import { type Access, AccessStore } from '@robustmq/broker-common/internal/access';
+import { Loop } from '@robustmq/core/internal/runtime';
+import type { AccessValues } from '@robustmq/core/internal/settings';
 import type { NodeParts } from '../../node/node-parts.ts';
 
 const CHECK_INTERVAL_MS = 1000;

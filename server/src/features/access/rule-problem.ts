@@ -1,4 +1,4 @@
-import { checkRule, type Rule } from '@robustmq/broker-common';
+import { checkRule, type Rule } from '@robustmq/broker-common/internal/access';
 import { RobustError } from '@robustmq/core';
 
 /** Why a rule can never match, or `undefined` if it can. */

@@ -1,17 +1,17 @@
 import { createPublicKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import type { ExternalAuthenticator } from '@robustmq/broker-common';
+import type { ExternalAuthenticator } from '@robustmq/broker-common/internal/access';
 import {
   type Clock,
   type Logger,
   type Login,
   type Principal,
-  ROLES,
   RobustError,
   type Role,
   systemClock,
 } from '@robustmq/core';
-import type { TokenValues } from '@robustmq/core/config';
+import { ROLES } from '@robustmq/core/internal/broker';
+import type { TokenValues } from '@robustmq/core/internal/settings';
 import type { JWTPayload, JWTVerifyGetKey } from 'jose';
 import { remoteKeys } from './remote-keys.ts';
 import { whyFailed } from './why-failed.ts';

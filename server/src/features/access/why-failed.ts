@@ -1,4 +1,4 @@
-import { redactUrl } from '@robustmq/core/internal';
+import { redactUrl } from '@robustmq/core/internal/settings';
 
 /**
  * Describes an error for a log line or a warning, with URLs redacted: errors of `fetch` may quote a URL with its

@@ -1,5 +1,4 @@
-import type { ArchiveStatus } from '@robustmq/core';
-import type { RestoreCheck } from '@robustmq/core/internal';
+import type { ArchiveStatus, RestoreCheck } from '@robustmq/core/internal/archive';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

@@ -1,6 +1,8 @@
 /** Checks what a restore would miss. The live node with the lowest id does so for the whole cluster. */
-import { type ArchiveReader, openArchive, StorageError } from '@robustmq/core';
-import { errorMessage, Loop, type RestoreCheck, RestoreChecks, StoreLeases, servicesOf } from '@robustmq/core/internal';
+import { type ArchiveReader, StorageError } from '@robustmq/core';
+import { openArchive, type RestoreCheck, RestoreChecks } from '@robustmq/core/internal/archive';
+import { StoreLeases } from '@robustmq/core/internal/engine';
+import { errorMessage, Loop, servicesOf } from '@robustmq/core/internal/runtime';
 import type { AdminContext } from '../../admin/context.ts';
 import { notReady } from '../../admin/errors.ts';
 import type { OpenNode } from '../../node/feature-steps.ts';

@@ -1,5 +1,5 @@
-import { BRIDGE_DEAD_LETTER_PREFIX } from '@robustmq/broker-common/internal';
-import type { BridgeInfo } from '@robustmq/core/internal';
+import { BRIDGE_DEAD_LETTER_PREFIX } from '@robustmq/broker-common/internal/topics';
+import type { BridgeInfo } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

@@ -1,5 +1,6 @@
-import { FirstKeys } from '@robustmq/broker-common/internal';
-import { type ConnectedClient, Pace, type SessionQuery } from '@robustmq/core';
+import { FirstKeys } from '@robustmq/broker-common/internal/runtime';
+import type { ConnectedClient, SessionQuery } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

@@ -1,4 +1,5 @@
-import { type ClusterOperator, type ClusterStatus, RobustError, StorageError } from '@robustmq/core';
+import { RobustError, StorageError } from '@robustmq/core';
+import type { ClusterOperator, ClusterStatus } from '@robustmq/core/internal/cluster';
 import type { MemberStatus } from '@robustmq/meta';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';

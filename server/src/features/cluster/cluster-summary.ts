@@ -1,5 +1,5 @@
 /** The status of a cluster, in a size that does not grow with the number of topics. */
-import type { ClusterStatus } from '@robustmq/core';
+import type { ClusterStatus } from '@robustmq/core/internal/cluster';
 
 const MAX_TOPICS = 20;
 

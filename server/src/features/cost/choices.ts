@@ -1,6 +1,9 @@
 /** Compares the three ways to store a load: on disks, on disks with an archive, and directly in a bucket. */
-import { NO_ARCHIVE, type TopicSettings } from '@robustmq/core';
-import { type ConfiguredEngine, formatUnit } from '@robustmq/core/config';
+
+import type { TopicSettings } from '@robustmq/core';
+import type { ConfiguredEngine } from '@robustmq/core/internal/config';
+import { formatUnit } from '@robustmq/core/internal/runtime';
+import { NO_ARCHIVE } from '@robustmq/core/internal/topics';
 import { type Forecaster, forecastPolicy, type Load, monthlyCostOf, type TierForecast } from './policy.ts';
 import { clientTrafficPerMonth } from './traffic.ts';
 

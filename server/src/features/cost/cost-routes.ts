@@ -1,6 +1,6 @@
 import type { Topic, TopicOverrides, TopicSettings } from '@robustmq/core';
-import { topicOverrides } from '@robustmq/core/config';
-import { erasureDelayMs } from '@robustmq/core/internal';
+import { topicOverrides } from '@robustmq/core/internal/settings';
+import { erasureDelayMs } from '@robustmq/core/internal/shard';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { checkBody } from '../../admin/bodies.ts';

@@ -1,5 +1,5 @@
 /** Collects the bytes that the nodes have exchanged, and prices those that crossed zones. */
-import { BILLED_GB } from '@robustmq/core/internal';
+import { BILLED_GB } from '@robustmq/core/internal/engine';
 import type { AdminContext } from '../../admin/context.ts';
 import { trafficPerMonth } from './traffic.ts';
 

@@ -1,5 +1,5 @@
 import type { Clock, Logger, Storage, StoredOnInstance } from '@robustmq/core';
-import type { ConfiguredEngine } from '@robustmq/core/config';
+import type { ConfiguredEngine } from '@robustmq/core/internal/config';
 import type { PrometheusMetrics, Sample } from '../../metrics/prometheus.ts';
 import { SlowReading } from '../../metrics/slow-reading.ts';
 import { type StoragePrices, type StoredCost, storagePrices, storedCost } from './prices.ts';

@@ -1,7 +1,10 @@
 /** Forecasts the cost of a topic's storage policy: its engine, then each of its archive tiers. */
-import { type Clock, type EngineForecast, type ForecastLoad, Pace, type TopicSettings } from '@robustmq/core';
-import { type ConfiguredEngine, formatUnit } from '@robustmq/core/config';
-import { archiveTiers, maxRunLength, mergeWindowMs, mergeWindowsAt } from '@robustmq/core/internal';
+import type { Clock, EngineForecast, ForecastLoad, TopicSettings } from '@robustmq/core';
+import { mergeWindowMs } from '@robustmq/core/internal/archive';
+import type { ConfiguredEngine } from '@robustmq/core/internal/config';
+import { formatUnit, Pace } from '@robustmq/core/internal/runtime';
+import { archiveTiers } from '@robustmq/core/internal/settings';
+import { maxRunLength, mergeWindowsAt } from '@robustmq/core/internal/shard';
 import { formatMoney, roughDuration } from './format.ts';
 import { trafficPerMonth, type ZonedLoad } from './traffic.ts';
 

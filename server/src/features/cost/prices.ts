@@ -1,7 +1,7 @@
 /** Prices stored bytes. The Admin API, the metrics and the CLI all take their figures from here. */
-import { type EngineForecast, retainedBytes, type Storage } from '@robustmq/core';
-import type { ConfiguredEngine } from '@robustmq/core/config';
-import { BILLED_GB } from '@robustmq/core/internal';
+import type { EngineForecast, Storage } from '@robustmq/core';
+import type { ConfiguredEngine } from '@robustmq/core/internal/config';
+import { BILLED_GB, retainedBytes } from '@robustmq/core/internal/engine';
 
 /** The monthly cost of 1 GiB of records by engine instance; undefined if the engine has no price. */
 export type StoragePrices = ReadonlyMap<string, number | undefined>;

@@ -1,7 +1,7 @@
 /** Forecasts the cost of a topic on this cluster. */
 import type { Storage, Topic, TopicSettings } from '@robustmq/core';
-import { formatUnit } from '@robustmq/core/config';
-import { unreachedTierWarnings } from '@robustmq/core/internal';
+import { formatUnit } from '@robustmq/core/internal/runtime';
+import { unreachedTierWarnings } from '@robustmq/core/internal/settings';
 import type { AdminContext } from '../../admin/context.ts';
 import {
   costlyTierWarnings,

@@ -1,6 +1,8 @@
 /** Collects the stored bytes of topics from the owners of their shards, and prices them. */
-import { Pace, type Topic } from '@robustmq/core';
-import { archiveTiers, instancesOf } from '@robustmq/core/internal';
+
+import type { Topic } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
+import { archiveTiers, instancesOf } from '@robustmq/core/internal/settings';
 import type { AdminContext } from '../../admin/context.ts';
 import { withAbsentOwners } from '../../admin/node-reports.ts';
 import type { TopicExtension } from '../topics/topic-extension.ts';

@@ -1,6 +1,6 @@
 /** Prices traffic between zones. */
-import type { Config } from '@robustmq/core/config';
-import { BILLED_GB } from '@robustmq/core/internal';
+import type { Config } from '@robustmq/core/internal/config';
+import { BILLED_GB } from '@robustmq/core/internal/engine';
 
 const MONTH_SECONDS = 730 * 3600;
 

@@ -1,6 +1,7 @@
 import type { EngineHealth, Topic } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
-import { KeptSegments, servicesOf } from '@robustmq/core/internal';
+import type { Config } from '@robustmq/core/internal/config';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { KeptSegments } from '@robustmq/core/internal/topics';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

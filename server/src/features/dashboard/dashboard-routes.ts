@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { Lazy } from '@robustmq/broker-common';
+import { Lazy } from '@robustmq/broker-common/internal/state';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { notFound } from '../../admin/errors.ts';

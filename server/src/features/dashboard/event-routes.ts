@@ -1,4 +1,6 @@
-import { type Appended, StorageError, sleep } from '@robustmq/core';
+import { StorageError } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
+import type { Appended } from '@robustmq/core/internal/shard';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

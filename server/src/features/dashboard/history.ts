@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '@robustmq/core';
-import { loopUtilization } from '@robustmq/core/internal';
+import { loopUtilization } from '@robustmq/core/internal/runtime';
 import { readResidentBytes } from '../../memory/resident-bytes.ts';
 import type { PrometheusMetrics } from '../../metrics/prometheus.ts';
 

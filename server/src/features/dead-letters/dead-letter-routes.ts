@@ -1,6 +1,7 @@
-import { type DeadLetter, type DeadLetters, hasSchema, Queues, Schemas } from '@robustmq/broker-common';
+import { type DeadLetter, type DeadLetters, Queues } from '@robustmq/broker-common/internal/queue';
+import { hasSchema, Schemas } from '@robustmq/broker-common/internal/schemas';
 import { RobustError } from '@robustmq/core';
-import { isHeldTopic } from '@robustmq/core/internal';
+import { isHeldTopic } from '@robustmq/core/internal/broker';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { reportChange } from '../../admin/audit-changes.ts';

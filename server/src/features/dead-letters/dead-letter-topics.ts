@@ -1,10 +1,6 @@
-import {
-  BRIDGE_DEAD_LETTER_PREFIX,
-  deadLetterTargetOf,
-  letterTopicOf,
-  ROCKETMQ_DEAD_LETTER_PREFIX,
-} from '@robustmq/broker-common/internal';
-import { Pace } from '@robustmq/core';
+import { deadLetterTargetOf, letterTopicOf, ROCKETMQ_DEAD_LETTER_PREFIX } from '@robustmq/broker-common/internal/queue';
+import { BRIDGE_DEAD_LETTER_PREFIX } from '@robustmq/broker-common/internal/topics';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { FastifyRequest } from 'fastify';
 import { mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

@@ -1,14 +1,14 @@
 /** The part of dead letters in the deletion of a topic. */
-import { Queues } from '@robustmq/broker-common';
 import {
   hasLetterWithRecordOf,
   letterTopicOf,
   letterTopicsAmong,
+  Queues,
   sourceIdOfLetterTopic,
   unfinishedLettersOf,
-} from '@robustmq/broker-common/internal';
+} from '@robustmq/broker-common/internal/queue';
 import { isStorageError, RobustError, type Topic } from '@robustmq/core';
-import { errorMessage, settlesWithin } from '@robustmq/core/internal';
+import { errorMessage, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { AdminContext } from '../../admin/context.ts';
 import { BUILT_IN_LETTERS_SUFFIX } from '../../admin/paths.ts';
 import { parseSwitch } from '../../admin/query.ts';

@@ -1,5 +1,4 @@
-import { deadLetterTopicOf } from '@robustmq/broker-common';
-import { letterTopicOf } from '@robustmq/broker-common/internal';
+import { deadLetterTopicOf, letterTopicOf } from '@robustmq/broker-common/internal/queue';
 import type { Shard } from '@robustmq/core';
 import type { AdminContext } from '../../admin/context.ts';
 import { BUILT_IN_LETTERS_SUFFIX, guardOfLetters } from '../../admin/paths.ts';

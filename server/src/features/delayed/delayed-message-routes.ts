@@ -1,5 +1,9 @@
-import { DelayedMessages, parseWhen, type WaitingMessage } from '@robustmq/broker-common';
-import { delayedCursorOf } from '@robustmq/broker-common/internal';
+import {
+  DelayedMessages,
+  delayedCursorOf,
+  parseWhen,
+  type WaitingMessage,
+} from '@robustmq/broker-common/internal/delayed';
 import { type DelayedMessage, RobustError, type ScheduledMessage } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';

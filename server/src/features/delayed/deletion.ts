@@ -1,7 +1,7 @@
 /** The part of delayed messages in the deletion of a topic. */
-import { DelayedMessages } from '@robustmq/broker-common';
+import { DelayedMessages } from '@robustmq/broker-common/internal/delayed';
 import type { Topic } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { AdminContext } from '../../admin/context.ts';
 import { pluralize } from '../cost/format.ts';
 import type { DeletionLoss } from '../topics/topic-extension.ts';

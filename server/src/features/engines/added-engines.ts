@@ -1,8 +1,9 @@
 import { access, constants, readdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Meta, Storage, TopicPolicy } from '@robustmq/core';
-import { type Config, ConfigError, type ConfiguredEngine } from '@robustmq/core/config';
-import { errorMessage, Loop, usersOfInstance } from '@robustmq/core/internal';
+import { type Config, ConfigError, type ConfiguredEngine } from '@robustmq/core/internal/config';
+import { errorMessage, Loop } from '@robustmq/core/internal/runtime';
+import { usersOfInstance } from '@robustmq/core/internal/topics';
 import type { NodeEngines } from '../../node/node-engines.ts';
 import { findProbeObject, type ProbeContext, probeStore } from '../../node/probe-store.ts';
 import { hasExactly, reloadEngines } from '../../node/reload-engines.ts';

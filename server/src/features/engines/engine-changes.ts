@@ -1,19 +1,16 @@
-import { type Meta, NO_ARCHIVE, type Nodes, RobustError, sleep } from '@robustmq/core';
-import type { JsonObject } from '@robustmq/core/config';
+import { type Meta, type Nodes, RobustError } from '@robustmq/core';
+import { JSON_CODEC, registeredNodes, Service } from '@robustmq/core/internal/cluster';
+import { isObject, type JsonObject } from '@robustmq/core/internal/config';
+import { errorMessage, servicesOf, sleep } from '@robustmq/core/internal/runtime';
+import { TABLE_DIRECTORY } from '@robustmq/core/internal/settings';
+import type { InternalStorage } from '@robustmq/core/internal/storage';
 import {
   DROPPED_SEGMENTS,
   droppedSegments,
-  errorMessage,
-  type InternalStorage,
-  JSON_CODEC,
   KeptSegments,
-  registeredNodes,
-  Service,
-  servicesOf,
-  TABLE_DIRECTORY,
+  NO_ARCHIVE,
   usersOfInstance,
-} from '@robustmq/core/internal';
-import { isObject } from '@robustmq/core/internal/config';
+} from '@robustmq/core/internal/topics';
 import { type ProbeContext, withProbeObject } from '../../node/probe-store.ts';
 import type { AddedEngines } from './added-engines.ts';
 import { exportEngines } from './export.ts';

@@ -1,6 +1,6 @@
 import type { JsonSchema } from '@robustmq/core';
-import type { JsonObject } from '@robustmq/core/config';
-import { INSTANCE_NAME } from '@robustmq/core/internal';
+import type { JsonObject } from '@robustmq/core/internal/config';
+import { INSTANCE_NAME } from '@robustmq/core/internal/settings';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

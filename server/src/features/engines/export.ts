@@ -1,5 +1,5 @@
-import { type Config, configValues, Draft, type Json, type JsonObject } from '@robustmq/core/config';
-import { SECRET_MASK } from '@robustmq/core/internal';
+import { type Config, configValues, Draft, type Json, type JsonObject } from '@robustmq/core/internal/config';
+import { SECRET_MASK } from '@robustmq/core/internal/settings';
 import type { AddedEnginesRow } from './rows.ts';
 import { findTemplate, hasOwnDirectory, instantiate } from './templates.ts';
 

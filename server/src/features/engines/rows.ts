@@ -2,8 +2,9 @@
  * The engine instances that were added through the Admin API. They share one row in Meta, so that concurrent changes
  * see each other. Snapshots leave out its prefix: a restored cluster must not open the storage of the original.
  */
-import { type Clock, FollowedRows, type Logger, type Meta, type Random, rowCodec } from '@robustmq/core';
-import type { JsonObject } from '@robustmq/core/config';
+import type { Clock, Logger, Meta, Random } from '@robustmq/core';
+import type { JsonObject } from '@robustmq/core/internal/config';
+import { FollowedRows, rowCodec } from '@robustmq/core/internal/meta';
 
 export interface AddedEngine {
   readonly name: string;

@@ -4,8 +4,7 @@
  */
 import { join } from 'node:path';
 import { RobustError } from '@robustmq/core';
-import type { Config, ConfiguredEngine, JsonObject } from '@robustmq/core/config';
-import { checkedEngine } from '@robustmq/core/internal/config';
+import { type Config, type ConfiguredEngine, checkedEngine, type JsonObject } from '@robustmq/core/internal/config';
 import { FIRST_PARTY_ENGINES } from '../../node/plugins.ts';
 import type { AddedEngine } from './rows.ts';
 

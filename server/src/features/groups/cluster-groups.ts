@@ -5,14 +5,12 @@ import {
   type ConsumerGroupDetails,
   type ConsumerGroups,
   type GroupPosition,
-  hasRole,
   type Nodes,
-  packError,
   RobustError,
-  type SerializedError,
-  unpackError,
 } from '@robustmq/core';
-import { JSON_CODEC, Service } from '@robustmq/core/internal';
+import { hasRole } from '@robustmq/core/internal/broker';
+import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
+import { packError, type SerializedError, unpackError } from '@robustmq/core/internal/runtime';
 import type { NodeResponses } from '../../admin/node-reports.ts';
 
 const SERVICE = 'admin.groups';

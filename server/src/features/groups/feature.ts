@@ -1,4 +1,5 @@
-import { type ConsumerGroups, hasRole, RobustError } from '@robustmq/core';
+import { type ConsumerGroups, RobustError } from '@robustmq/core';
+import { hasRole } from '@robustmq/core/internal/broker';
 import { notReady } from '../../admin/errors.ts';
 import type { NodeFeature } from '../../node/node-parts.ts';
 import { ClusterGroups, ownGroups } from './cluster-groups.ts';

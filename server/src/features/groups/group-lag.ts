@@ -1,15 +1,8 @@
-import { topicReadAs } from '@robustmq/broker-common';
-import {
-  type Clock,
-  type ConsumerGroups,
-  type GroupPosition,
-  lagFrom,
-  Pace,
-  type ShardOffsets,
-  type Storage,
-  type Topic,
-} from '@robustmq/core';
-import { settlesWithin, withoutExpired } from '@robustmq/core/internal';
+import { topicReadAs } from '@robustmq/broker-common/internal/topics';
+import type { Clock, ConsumerGroups, GroupPosition, ShardOffsets, Storage, Topic } from '@robustmq/core';
+import { lagFrom } from '@robustmq/core/internal/broker';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
+import { withoutExpired } from '@robustmq/core/internal/shard';
 import type { AdminContext } from '../../admin/context.ts';
 import type { NodeReports } from '../../admin/node-reports.ts';
 

@@ -1,15 +1,14 @@
-import { topicReadAs } from '@robustmq/broker-common';
+import { topicReadAs } from '@robustmq/broker-common/internal/topics';
 import {
   type ConsumerGroup,
   type ConsumerGroupDetails,
   type ConsumerGroups,
   type GroupPosition,
-  Pace,
   type Resource,
   RobustError,
   type Storage,
 } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

@@ -1,7 +1,7 @@
 /** Loads the mirror once it is needed. A node without sources may still own a mirrored shard, and must promote it. */
 
-import { Schemas } from '@robustmq/broker-common';
-import { followTopics } from '@robustmq/broker-common/internal';
+import { Schemas } from '@robustmq/broker-common/internal/schemas';
+import { followTopics } from '@robustmq/broker-common/internal/topics';
 import type { Topic } from '@robustmq/core';
 import { notReady } from '../../admin/errors.ts';
 import type { OpenNode } from '../../node/feature-steps.ts';

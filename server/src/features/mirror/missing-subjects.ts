@@ -1,5 +1,4 @@
-import type { Schemas } from '@robustmq/broker-common';
-import { subjectOf } from '@robustmq/broker-common/internal';
+import { type Schemas, subjectOf } from '@robustmq/broker-common/internal/schemas';
 import type { Finding } from '@robustmq/broker-kafka/internal/mirror';
 import type { Topic } from '@robustmq/core';
 

@@ -1,4 +1,5 @@
-import { type Clock, sleep } from '@robustmq/core';
+import type { Clock } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 
 /** 25 requests a second. Confluent Cloud allows 75, for all clients of a registry together. */
 const INTERVAL_MS = 40;

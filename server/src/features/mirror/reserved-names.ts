@@ -1,5 +1,6 @@
 import type { StorageAdapter } from '@robustmq/core';
-import { mirrorsOf, type SourceConfig, selects } from '@robustmq/core/internal';
+import { mirrorsOf, selects } from '@robustmq/core/internal/mirror';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
 
 /** Queues that the AMQP broker names, RocketMQ's retry and dead-letter topics, and the dead letters of MQTT bridges. */
 const CHOSEN_BY_BROKERS = /^(amqp-[^.]+\.)?amq\.gen-|^\.(RETRY|DLQ|bridge-dead)\./;

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
-import { COMPATIBILITIES, SCHEMA_LIMITS, type StoredSchema } from '@robustmq/broker-common';
-import type { InternalRegistry } from '@robustmq/broker-common/internal';
+import { SCHEMA_LIMITS } from '@robustmq/broker-common/internal/schema-parsers';
+import { COMPATIBILITIES, type InternalRegistry, type StoredSchema } from '@robustmq/broker-common/internal/schemas';
 import { RobustError } from '@robustmq/core';
 import { checkSchemaBody, importIn, schemaIn } from '../schemas/schema-json.ts';
 import { incompleteListing, type SourceRegistry } from './source-registry.ts';

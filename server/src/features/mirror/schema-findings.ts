@@ -1,5 +1,5 @@
 import type { Finding } from '@robustmq/broker-kafka/internal/mirror';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import type { Outcome } from './schema-copier.ts';
 
 const TOPIC_SUBJECT = /^(?::\.[^:]*:)?(.+)-(?:key|value)$/;

@@ -1,7 +1,10 @@
-import type { InternalRegistry, WantedSchemas } from '@robustmq/broker-common/internal';
+import type { InternalRegistry, WantedSchemas } from '@robustmq/broker-common/internal/schemas';
 import type { Finding } from '@robustmq/broker-kafka/internal/mirror';
 import { type Clock, type Logger, type Nodes, RobustError, type StorageAdapter, StorageError } from '@robustmq/core';
-import { errorMessage, JSON_CODEC, Loop, mirrorsOf, Service, type SourceConfig } from '@robustmq/core/internal';
+import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
+import { mirrorsOf } from '@robustmq/core/internal/mirror';
+import { errorMessage, Loop } from '@robustmq/core/internal/runtime';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
 import type { SchemasJson } from './mirror-json.ts';
 import { RequestPacer } from './request-pacer.ts';
 import { SchemaCopier } from './schema-copier.ts';

@@ -1,6 +1,5 @@
-import type { Schemas } from '@robustmq/broker-common';
-import { internalRegistry } from '@robustmq/broker-common/internal';
-import type { SourceConfig } from '@robustmq/core/internal';
+import { internalRegistry, type Schemas } from '@robustmq/broker-common/internal/schemas';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { SchemaMirror, type SchemaMirrorOptions } from './schema-mirror.ts';
 
 /** By source. */

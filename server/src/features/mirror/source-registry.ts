@@ -2,7 +2,8 @@ import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { isDeepStrictEqual } from 'node:util';
 import { type Clock, RobustError } from '@robustmq/core';
-import { errorMessage, type SourceConfig } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { tooManyValues } from '../../admin/bodies.ts';
 import type { RequestPacer } from './request-pacer.ts';
 

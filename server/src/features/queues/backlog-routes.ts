@@ -1,7 +1,7 @@
 /** Queues of every kind in the whole cluster: their figures, their first messages, and purging. */
-import { Queues } from '@robustmq/broker-common';
-import { newQueueCounters, unknownQueue } from '@robustmq/broker-common/internal';
-import { Pace, type QueueKey, type Resource, RobustError, StorageError } from '@robustmq/core';
+import { newQueueCounters, Queues, unknownQueue } from '@robustmq/broker-common/internal/queue';
+import { type QueueKey, type Resource, RobustError, StorageError } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

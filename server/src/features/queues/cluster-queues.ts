@@ -1,4 +1,5 @@
-import { Pace, systemRandom } from '@robustmq/core';
+import { systemRandom } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { AdminContext } from '../../admin/context.ts';
 import { lacksBrokers, noBrokerError } from '../../admin/explain-error.ts';
 import { type NodeResponses, withAbsentOwners } from '../../admin/node-reports.ts';

@@ -1,4 +1,4 @@
-import type { Pace } from '@robustmq/core';
+import type { Pace } from '@robustmq/core/internal/runtime';
 
 const RUN_LENGTH = 256;
 

@@ -1,5 +1,5 @@
-import { type Clock, Pace } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import type { Clock } from '@robustmq/core';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 
 const CONCURRENCY = 16;
 /** A lookup that takes longer no longer holds up the others. */

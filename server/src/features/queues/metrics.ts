@@ -1,5 +1,6 @@
 /** The figures of each queue, from the node that serves it. They are computed only on scrape. */
-import { type Clock, Pace, type QueueKey } from '@robustmq/core';
+import type { Clock, QueueKey } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { PrometheusMetrics, Sample } from '../../metrics/prometheus.ts';
 import { SlowReading } from '../../metrics/slow-reading.ts';
 import { firstSorted } from './first-sorted.ts';

@@ -1,4 +1,5 @@
 import {
+  backlogsAt,
   MAX_DELIVERIES,
   MAX_VISIBILITY_MS,
   type QueueChanges,
@@ -7,9 +8,10 @@ import {
   type QueuePosition,
   Queues,
   type Settlement,
-} from '@robustmq/broker-common';
-import { backlogsAt, unknownQueue } from '@robustmq/broker-common/internal';
-import { type JsonSchema, Pace, type Shard, systemRandom } from '@robustmq/core';
+  unknownQueue,
+} from '@robustmq/broker-common/internal/queue';
+import { type JsonSchema, type Shard, systemRandom } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

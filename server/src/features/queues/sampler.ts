@@ -1,17 +1,9 @@
 /** Turns the reports of this node's queues into rows: looks up shard ends and timestamps, and computes rates. */
-import { countHidden, findHidden, firstRecords, type HiddenOffsets } from '@robustmq/broker-common/internal';
-import {
-  type Clock,
-  deletionTime,
-  type Logger,
-  lagFrom,
-  Pace,
-  type QueueReport,
-  type QueueSource,
-  type QueueTotals,
-  type ShardOffsets,
-  type Storage,
-} from '@robustmq/core';
+import { countHidden, findHidden, type HiddenOffsets } from '@robustmq/broker-common/internal/log';
+import { firstRecords } from '@robustmq/broker-common/internal/queue';
+import type { Clock, Logger, QueueReport, QueueSource, QueueTotals, ShardOffsets, Storage } from '@robustmq/core';
+import { lagFrom } from '@robustmq/core/internal/broker';
+import { deletionTime, Pace } from '@robustmq/core/internal/runtime';
 import { Lookups } from './lookups.ts';
 import { idOf, type QueueRates, type QueueRow, type QueueSample } from './queue-row.ts';
 

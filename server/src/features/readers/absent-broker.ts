@@ -1,4 +1,5 @@
-import { Readers, servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import type { OpenNode } from '../../node/feature-steps.ts';
 
 /** Sessions outlive a start with MQTT turned off, and other nodes of a cluster may serve them. */

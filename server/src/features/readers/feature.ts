@@ -1,6 +1,7 @@
 /** Shows what durable readers keep beyond their topics' retention. */
 import { nodeFileSystem } from '@robustmq/core';
-import { Loop, Readers, servicesOf } from '@robustmq/core/internal';
+import { Loop, servicesOf } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import { roughSize } from '../../cli/progress.ts';
 import type { NodeFeature } from '../../node/node-parts.ts';
 import { answerForRetries, answerForSessions } from './absent-broker.ts';

@@ -1,8 +1,9 @@
 /** Decodes the keys and values of records with the registry's schemas, under the permissions of the request. */
-import { Schemas, subjectOf } from '@robustmq/broker-common';
-import { type DecodedPayload, type EncodedPayload, frameOf } from '@robustmq/broker-common/internal';
+
+import { frameOf } from '@robustmq/broker-common/internal/schema-parsers';
+import { type DecodedPayload, type EncodedPayload, Schemas, subjectOf } from '@robustmq/broker-common/internal/schemas';
 import type { Topic } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import type { FastifyRequest } from 'fastify';
 import type { AdminContext } from '../../admin/context.ts';
 import { maySee } from '../schemas/schema-access.ts';

@@ -1,4 +1,4 @@
-import { KeyIndex } from '@robustmq/broker-common';
+import { KeyIndex } from '@robustmq/broker-common/internal/log';
 import { RobustError, StorageError, type Timer, type Topic } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';

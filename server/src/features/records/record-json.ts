@@ -1,5 +1,6 @@
-import type { JsonSchema, Pace, RecordHeader, RecordToWrite } from '@robustmq/core';
-import { type Json, validateData } from '@robustmq/core/config';
+import type { JsonSchema, RecordHeader, RecordToWrite } from '@robustmq/core';
+import { type Json, validateData } from '@robustmq/core/internal/config';
+import type { Pace } from '@robustmq/core/internal/runtime';
 import { checkBody } from '../../admin/bodies.ts';
 import { invalidRequest } from '../../admin/errors.ts';
 import { objectSchema } from '../../admin/object-schema.ts';

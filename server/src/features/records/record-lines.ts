@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
-import { RecordReader } from '@robustmq/broker-common/internal';
-import type { Pace, ShardRead, StoredRecord } from '@robustmq/core';
+import { RecordReader } from '@robustmq/broker-common/internal/log';
+import type { ShardRead, StoredRecord } from '@robustmq/core';
+import type { Pace } from '@robustmq/core/internal/runtime';
 import type { ResponseStream } from '../../admin/response-stream.ts';
 import { toJson } from './record-json.ts';
 

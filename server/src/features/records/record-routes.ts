@@ -1,7 +1,10 @@
-import { hasSchema, Schemas, shardOf } from '@robustmq/broker-common';
-import { appendWhenReady, intakeRefusal, priorityShardOf } from '@robustmq/broker-common/internal';
-import { Pace, type RecordToWrite, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
-import { encodeBatchPaced, mirrorRefusal } from '@robustmq/core/internal';
+import { appendWhenReady } from '@robustmq/broker-common/internal/log';
+import { hasSchema, Schemas } from '@robustmq/broker-common/internal/schemas';
+import { intakeRefusal, priorityShardOf, shardOf } from '@robustmq/broker-common/internal/topics';
+import { type RecordToWrite, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
+import { encodeBatchPaced } from '@robustmq/core/internal/batch';
+import { Pace } from '@robustmq/core/internal/runtime';
+import { mirrorRefusal } from '@robustmq/core/internal/topics';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { allow, revocationError } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

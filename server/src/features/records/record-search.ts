@@ -1,4 +1,5 @@
-import { type Clock, isStorageError, Pace, type Shard, type StoredRecord } from '@robustmq/core';
+import { type Clock, isStorageError, type Shard, type StoredRecord } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { DecodedJson, EncodedPayload, PayloadDecoder } from './decode-records.ts';
 import { type RecordJson, toJson } from './record-json.ts';
 import { recordsIn } from './record-lines.ts';

@@ -1,6 +1,6 @@
-import { parseIsoTime } from '@robustmq/broker-common/internal';
+import { parseIsoTime } from '@robustmq/broker-common/internal/delayed';
 import type { Shard } from '@robustmq/core';
-import { parseUnit } from '@robustmq/core/config';
+import { parseUnit } from '@robustmq/core/internal/runtime';
 import { invalidRequest } from '../../admin/errors.ts';
 
 /** The position to reset to, applied to each shard. */

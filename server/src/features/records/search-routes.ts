@@ -1,4 +1,5 @@
-import { Pace, RobustError, type Shard } from '@robustmq/core';
+import { RobustError, type Shard } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

@@ -1,4 +1,4 @@
-import { autoCreateTopic, createTopicFor } from '@robustmq/broker-common/internal';
+import { autoCreateTopic, createTopicFor } from '@robustmq/broker-common/internal/topics';
 import type { StorageAdapter, Topic } from '@robustmq/core';
 import type { FastifyRequest } from 'fastify';
 import { allow } from '../../admin/allow.ts';

@@ -1,5 +1,11 @@
-import { type Principal, RobustError } from '@robustmq/core';
-import type { RetainedBranch, RetainedInfo, RetainedLevel, RetainedStore } from '@robustmq/core/internal';
+import {
+  type Principal,
+  type RetainedBranch,
+  type RetainedInfo,
+  type RetainedLevel,
+  type RetainedStore,
+  RobustError,
+} from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
 import { jsonOf } from '../../admin/bytes-json.ts';

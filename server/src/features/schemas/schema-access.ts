@@ -2,19 +2,10 @@
  * Permissions on a subject are derived from the rules for its topic, so there is no second set of rules to maintain.
  */
 
-import { subjectOf } from '@robustmq/broker-common';
-import { tableSubjectOf } from '@robustmq/broker-common/internal';
-import {
-  globMatches,
-  type Operation,
-  type Pace,
-  type Resource,
-  RobustError,
-  type Storage,
-  type Topic,
-  type TopicPolicy,
-} from '@robustmq/core';
-import { resolveSettings, SEPARATE_QUEUE_PREFIX } from '@robustmq/core/internal';
+import { subjectOf, tableSubjectOf } from '@robustmq/broker-common/internal/schemas';
+import { type Operation, type Resource, RobustError, type Storage, type Topic, type TopicPolicy } from '@robustmq/core';
+import type { Pace } from '@robustmq/core/internal/runtime';
+import { globMatches, resolveSettings, SEPARATE_QUEUE_PREFIX } from '@robustmq/core/internal/settings';
 import type { FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 

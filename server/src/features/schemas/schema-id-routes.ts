@@ -1,9 +1,9 @@
 /** Schema registry routes that find a schema by its id or guid. */
 
-import type { StoredSchema } from '@robustmq/broker-common';
-import type { InternalRegistry } from '@robustmq/broker-common/internal';
-import { Pace, type StorageAdapter } from '@robustmq/core';
-import { mirrorsOf } from '@robustmq/core/internal';
+import type { InternalRegistry, StoredSchema } from '@robustmq/broker-common/internal/schemas';
+import type { StorageAdapter } from '@robustmq/core';
+import { mirrorsOf } from '@robustmq/core/internal/mirror';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { FastifyInstance } from 'fastify';
 import { mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

@@ -1,13 +1,16 @@
 /** Request bodies and errors of the schema registry, in the format of Confluent's API. */
+
+import { SCHEMA_LIMITS } from '@robustmq/broker-common/internal/schema-parsers';
 import {
   COMPATIBILITIES,
-  SCHEMA_LIMITS,
+  type ImportedVersion,
+  REGISTRY_MODES,
+  type RegistryMode,
   SCHEMA_TYPES,
   type Schema,
   type SchemaReference,
   type SubjectSettings,
-} from '@robustmq/broker-common';
-import { type ImportedVersion, REGISTRY_MODES, type RegistryMode } from '@robustmq/broker-common/internal';
+} from '@robustmq/broker-common/internal/schemas';
 import { type JsonSchema, type Logger, RobustError, silentLogger } from '@robustmq/core';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { checkBody } from '../../admin/bodies.ts';

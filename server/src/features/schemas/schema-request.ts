@@ -1,8 +1,7 @@
 /** What the routes of the schema registry read from a request, and the permissions that it needs. */
 
-import type { Schema, SchemaRegistry } from '@robustmq/broker-common';
-import type { InternalRegistry } from '@robustmq/broker-common/internal';
-import { Pace } from '@robustmq/core';
+import type { InternalRegistry, Schema, SchemaRegistry } from '@robustmq/broker-common/internal/schemas';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { FastifyRequest } from 'fastify';
 import type { RequestChecks } from '../../admin/check-requests.ts';
 import type { AdminContext } from '../../admin/context.ts';

@@ -1,9 +1,9 @@
 /** Response bodies of the schema registry. */
 
 import { Readable } from 'node:stream';
-import type { SchemaRegistry, SubjectVersion } from '@robustmq/broker-common';
-import type { SchemaRow } from '@robustmq/broker-common/internal';
-import type { Pace } from '@robustmq/core';
+import type { SubjectVersion } from '@robustmq/broker-common/internal/schema-parsers';
+import type { SchemaRegistry, SchemaRow } from '@robustmq/broker-common/internal/schemas';
+import type { Pace } from '@robustmq/core/internal/runtime';
 import type { FastifyReply } from 'fastify';
 import type { SchemaJson, VersionJson } from './schema-json.ts';
 import type { Request } from './schema-request.ts';

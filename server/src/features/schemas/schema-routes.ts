@@ -1,5 +1,4 @@
-import { SCHEMA_TYPES, Schemas } from '@robustmq/broker-common';
-import { internalRegistry } from '@robustmq/broker-common/internal';
+import { internalRegistry, SCHEMA_TYPES, Schemas } from '@robustmq/broker-common/internal/schemas';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { parseBody } from '../../admin/bodies.ts';

@@ -1,5 +1,5 @@
 /** Schema registry routes for the compatibility level and the mode. */
-import type { InternalCatalog, InternalRegistry } from '@robustmq/broker-common/internal';
+import type { InternalCatalog, InternalRegistry } from '@robustmq/broker-common/internal/schemas';
 import { RobustError } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow } from '../../admin/allow.ts';

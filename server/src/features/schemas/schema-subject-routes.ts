@@ -1,6 +1,7 @@
 /** Schema registry routes for subjects and their versions. */
-import type { SchemaCatalog } from '@robustmq/broker-common';
-import { Pace, RobustError } from '@robustmq/core';
+import type { SchemaCatalog } from '@robustmq/broker-common/internal/schemas';
+import { RobustError } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { reportChange } from '../../admin/audit-changes.ts';

@@ -1,16 +1,18 @@
 /** What the dashboard shows of the schema registry, which would take many requests in Confluent's API. */
+
+import type { SubjectVersion } from '@robustmq/broker-common/internal/schema-parsers';
 import {
   type Compatibility,
+  internalRegistry,
+  type RegistryMode,
   type SchemaCatalog,
   type SchemaReference,
   type SchemaRegistry,
   Schemas,
   type SchemaType,
-  type SubjectVersion,
   subjectOf,
-} from '@robustmq/broker-common';
-import { internalRegistry, type RegistryMode } from '@robustmq/broker-common/internal';
-import { Pace } from '@robustmq/core';
+} from '@robustmq/broker-common/internal/schemas';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

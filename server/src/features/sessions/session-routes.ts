@@ -1,5 +1,11 @@
-import { type ConnectedClients, Pace, RobustError, type SessionInfo, type SessionQuery } from '@robustmq/core';
-import { errorMessage, type SessionDetails } from '@robustmq/core/internal';
+import {
+  type ConnectedClients,
+  RobustError,
+  type SessionDetails,
+  type SessionInfo,
+  type SessionQuery,
+} from '@robustmq/core';
+import { errorMessage, Pace } from '@robustmq/core/internal/runtime';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

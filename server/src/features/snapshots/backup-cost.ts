@@ -1,6 +1,6 @@
 /** Prices scheduled snapshots. */
 import type { TopicSettings } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
+import type { Config } from '@robustmq/core/internal/config';
 import type { Load, PolicyForecast } from '../cost/policy.ts';
 import { type StoredCost, storedCost } from '../cost/prices.ts';
 

@@ -1,5 +1,5 @@
 /** Answers "what would I lose if every disk died now?" for the status, the metrics and the dashboard. */
-import type { Config } from '@robustmq/core/config';
+import type { Config } from '@robustmq/core/internal/config';
 import type { ScheduleRow } from '@robustmq/core/internal/snapshot';
 import type { BackupStatus, Problem } from '../../node/readiness.ts';
 import { pluralize } from '../cost/format.ts';

@@ -1,7 +1,7 @@
 import { chmod, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { type BlobStore, isDiskFull, nodeFileSystem, type Random, StorageError } from '@robustmq/core';
-import { openFile } from '@robustmq/core/internal';
+import { openFile } from '@robustmq/core/internal/runtime';
 
 export interface DirectoryUse {
   /** For messages. The directory's setting is `<noun>s.dir`. */

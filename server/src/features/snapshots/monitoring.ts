@@ -1,5 +1,8 @@
-import { KeptSegments, RestoreChecks, StoreLeases, servicesOf } from '@robustmq/core/internal';
+import { RestoreChecks } from '@robustmq/core/internal/archive';
 import { DAMAGE_CODES } from '@robustmq/core/internal/cli';
+import { StoreLeases } from '@robustmq/core/internal/engine';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { KeptSegments } from '@robustmq/core/internal/topics';
 import type { AdminContext } from '../../admin/context.ts';
 import { SlowReading } from '../../metrics/slow-reading.ts';
 import type { BackupStatus } from '../../node/readiness.ts';

@@ -1,22 +1,20 @@
 import {
   type BlobStore,
   type Clock,
-  type EngineInstance,
   type Logger,
   type Meta,
   type Metrics,
   type Nodes,
-  type PauseRequest,
-  type PauseResponse,
   type Random,
   RobustError,
   type Storage,
   StorageError,
 } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
-import { JSON_CODEC, registeredNodes, Service, type StoreLeases } from '@robustmq/core/internal';
-import type { SnapshotSchedule } from '@robustmq/core/internal/snapshot';
-import type { SnapshotManifest, TakeOptions } from '@robustmq/core/snapshot';
+import { JSON_CODEC, registeredNodes, Service } from '@robustmq/core/internal/cluster';
+import type { Config } from '@robustmq/core/internal/config';
+import type { EngineInstance, StoreLeases } from '@robustmq/core/internal/engine';
+import type { SnapshotManifest, SnapshotSchedule, TakeOptions } from '@robustmq/core/internal/snapshot';
+import type { PauseRequest, PauseResponse } from '@robustmq/core/internal/storage';
 import { VERSION } from '../../version.ts';
 import { savedEngines } from '../engines/rows.ts';
 import { DEFAULT_KEEP_MS } from './backup-cost.ts';
@@ -78,7 +76,7 @@ export class NodeSnapshots {
   /** @throws SNAPSHOTS_OFF, and as `takeSnapshot` */
   async take(asked: Pick<TakeOptions, 'name' | 'full' | 'signal' | 'progress'>): Promise<SnapshotManifest> {
     const { storage, meta, node, clock, random, logger } = this.#options;
-    const { takeSnapshot } = await import('@robustmq/core/snapshot');
+    const { takeSnapshot } = await import('@robustmq/core/internal/snapshot');
     const parts = { ...asked, storage, meta, clock, random, cluster: node.clusterId, server: VERSION };
     try {
       const engines = await this.#engines();

@@ -1,6 +1,6 @@
 import { type ArchiveContext, type BlobStore, type Random, RobustError } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
-import type { StoreLease, StoreLeases } from '@robustmq/core/internal';
+import type { Config } from '@robustmq/core/internal/config';
+import type { StoreLease, StoreLeases } from '@robustmq/core/internal/engine';
 import { leaseFiles } from '../../node/directory-lease.ts';
 import { directoryStore } from './directory-store.ts';
 

@@ -3,18 +3,21 @@
 import { cp, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { noopMetrics, type OpenEngineInstance, systemRandom } from '@robustmq/core';
+import type { RestoredShard } from '@robustmq/core/internal/archive';
+import { FIRST_FORMAT, raiseFormat } from '@robustmq/core/internal/cluster';
+import type { Config, ConfiguredEngine } from '@robustmq/core/internal/config';
+import type { EngineInstance } from '@robustmq/core/internal/engine';
 import {
-  type EngineInstance,
-  noopMetrics,
-  type OpenEngineInstance,
-  type RestoredShard,
-  systemRandom,
-  TopicUsage,
-} from '@robustmq/core';
-import type { Config, ConfiguredEngine } from '@robustmq/core/config';
-import { FIRST_FORMAT, raiseFormat } from '@robustmq/core/internal';
-import { type Continuation, discardingInstance, dryRunSnapshot } from '@robustmq/core/internal/snapshot';
-import { notEmpty, type RestoreSnapshotOptions, restoreSnapshot, type TopicRestored } from '@robustmq/core/snapshot';
+  type Continuation,
+  discardingInstance,
+  dryRunSnapshot,
+  notEmpty,
+  type RestoreSnapshotOptions,
+  restoreSnapshot,
+  type TopicRestored,
+} from '@robustmq/core/internal/snapshot';
+import { TopicUsage } from '@robustmq/core/internal/storage';
 import { type LevelMeta, openEtcdMeta, openLevelMeta } from '@robustmq/meta';
 import { SYSTEM_DEPENDENCIES } from '../../cli/system-dependencies.ts';
 import { checkDataDirectory, openDataDirectory } from '../../node/data-directory.ts';
@@ -97,7 +100,7 @@ async function coreOptions<Instance extends EngineInstance>(
   engines: Map<string, Instance>,
   open: (engine: ConfiguredEngine, isAdopted: boolean) => Promise<Instance>,
 ): Promise<Omit<RestoreSnapshotOptions, 'meta'> & { checkEngines(own: readonly string[]): Promise<void> }> {
-  const { abortIfOngoing } = await import('@robustmq/broker-kafka');
+  const { abortIfOngoing } = await import('@robustmq/broker-kafka/internal/mirror');
   const { takesOver = false, tiers = [] } = options.continuation ?? {};
   return {
     ...options,

@@ -1,6 +1,8 @@
 import { RobustError } from '@robustmq/core';
-import { errorToJson, FirstCluster, readOrigin, StoreLeases, servicesOf, settlesWithin } from '@robustmq/core/internal';
-import type { SnapshotManifest, TakeProgress } from '@robustmq/core/snapshot';
+import { StoreLeases } from '@robustmq/core/internal/engine';
+import { FirstCluster, readOrigin } from '@robustmq/core/internal/recovery';
+import { errorToJson, servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
+import type { SnapshotManifest, TakeProgress } from '@robustmq/core/internal/snapshot';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { reportChange } from '../../admin/audit-changes.ts';

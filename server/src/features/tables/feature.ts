@@ -1,5 +1,5 @@
-import { Schemas } from '@robustmq/broker-common';
-import { NO_TABLE, tableSettingsOf } from '@robustmq/core/internal';
+import { Schemas } from '@robustmq/broker-common/internal/schemas';
+import { NO_TABLE, tableSettingsOf } from '@robustmq/core/internal/settings';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { parseSwitch } from '../../admin/query.ts';

@@ -1,6 +1,6 @@
 /** Tables list their folders. Nothing else that a node does needs the permission for that. */
 import { type BlobStore, type Clock, isStorageError, StorageError } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 
 type Files = Pick<BlobStore, 'list'>;
 

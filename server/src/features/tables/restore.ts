@@ -1,9 +1,9 @@
 /** The tables' part of `snapshot restore`. */
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { EngineInstance } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
-import { TABLE_DIRECTORY } from '@robustmq/core/internal';
+import type { Config } from '@robustmq/core/internal/config';
+import type { EngineInstance } from '@robustmq/core/internal/engine';
+import { TABLE_DIRECTORY } from '@robustmq/core/internal/settings';
 import type { TableRestore, TableRestored } from '@robustmq/core/internal/snapshot';
 
 type Engines = ReadonlyMap<string, EngineInstance>;

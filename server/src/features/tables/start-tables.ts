@@ -1,18 +1,11 @@
 /** Loads the tables package once the cluster has a table. Until then, the node only watches for one. */
-import type { Schemas } from '@robustmq/broker-common';
-import { followTopics } from '@robustmq/broker-common/internal';
-import { describeError, StorageError, sleep } from '@robustmq/core';
-import {
-  Backoff,
-  errorMessage,
-  type InternalStorage,
-  StoreLeases,
-  settlesWithin,
-  TABLE_HOLD,
-  TABLE_ROWS,
-  TABLES_DEFAULTS,
-  tableSettingsOf,
-} from '@robustmq/core/internal';
+import type { Schemas } from '@robustmq/broker-common/internal/schemas';
+import { followTopics } from '@robustmq/broker-common/internal/topics';
+import { describeError, StorageError } from '@robustmq/core';
+import { StoreLeases } from '@robustmq/core/internal/engine';
+import { Backoff, errorMessage, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
+import { TABLE_HOLD, TABLE_ROWS, TABLES_DEFAULTS, tableSettingsOf } from '@robustmq/core/internal/settings';
+import type { InternalStorage } from '@robustmq/core/internal/storage';
 import type { TableStores, Tables } from '@robustmq/tables';
 import { TABLES } from '../../memory/pool-settings.ts';
 import type { CommonContext } from '../../node/feature-steps.ts';

@@ -1,15 +1,15 @@
 /** Prices Iceberg tables, and forecasts their requests by the rules that the tables package follows. */
 import type { EngineDefinition, EngineForecast, TopicSettings } from '@robustmq/core';
-import type { ConfiguredEngine } from '@robustmq/core/config';
+import type { ConfiguredEngine } from '@robustmq/core/internal/config';
+import { BILLED_GB } from '@robustmq/core/internal/engine';
 import {
-  BILLED_GB,
   TABLE_FAN_IN,
   TABLE_MAX_OPEN_MANIFESTS,
   TABLE_SNAPSHOTS_IN_ROW,
   TABLES_DEFAULTS,
   tableChunkBytes,
   tableSettingsOf,
-} from '@robustmq/core/internal';
+} from '@robustmq/core/internal/settings';
 import type { TableSummary } from '@robustmq/tables';
 import type { PolicyForecast } from '../cost/policy.ts';
 import { type StoredCost, storedCost } from '../cost/prices.ts';

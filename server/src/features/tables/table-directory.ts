@@ -1,8 +1,7 @@
 import { rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { Semaphore } from '@robustmq/broker-common/internal';
 import { type BlobStore, type Clock, isStorageError, type Random, StorageError } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { Semaphore, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { TableStore } from '@robustmq/tables';
 import { directoryStore } from '../snapshots/directory-store.ts';
 

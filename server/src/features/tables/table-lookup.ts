@@ -1,6 +1,6 @@
 /** Names, lists and finds tables for the routes. A table has the permissions of its topic's name. */
 import { type Operation, RobustError, type Topic } from '@robustmq/core';
-import { tableSettingsOf } from '@robustmq/core/internal';
+import { tableSettingsOf } from '@robustmq/core/internal/settings';
 import type { TableSummary, Tables } from '@robustmq/tables';
 import type { FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';

@@ -1,6 +1,7 @@
 import type { Topic, TopicSettings } from '@robustmq/core';
-import { type DeletingChange, settlesWithin, tableSettingsOf } from '@robustmq/core/internal';
 import { formatUnit } from '@robustmq/core/internal/cli';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
+import { type DeletingChange, tableSettingsOf } from '@robustmq/core/internal/settings';
 import type { AdminContext } from '../../admin/context.ts';
 import { pluralize } from '../cost/format.ts';
 import { tablesOf, tablesOfTopic } from './table-lookup.ts';

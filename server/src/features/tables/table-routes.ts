@@ -1,5 +1,5 @@
-import { sleep } from '@robustmq/core';
-import { settlesWithin, tableSettingsOf } from '@robustmq/core/internal';
+import { settlesWithin, sleep } from '@robustmq/core/internal/runtime';
+import { tableSettingsOf } from '@robustmq/core/internal/settings';
 import type { TableDescription } from '@robustmq/tables';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { mayDo } from '../../admin/allow.ts';

@@ -1,13 +1,10 @@
 import { join } from 'node:path';
 import type { Clock, Random, StorageAdapter } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
-import {
-  type StoreLeases,
-  segmentIdPrefix,
-  TABLE_DIRECTORY,
-  tableStoreError,
-  unsharedDirectoryError,
-} from '@robustmq/core/internal';
+import type { Config } from '@robustmq/core/internal/config';
+import type { StoreLeases } from '@robustmq/core/internal/engine';
+import { TABLE_DIRECTORY } from '@robustmq/core/internal/settings';
+import { segmentIdPrefix } from '@robustmq/core/internal/shard';
+import { tableStoreError, unsharedDirectoryError } from '@robustmq/core/internal/topics';
 import type { TableStore, TableStores } from '@robustmq/tables';
 import { leaseFiles } from '../../node/directory-lease.ts';
 import type { NodeEngines } from '../../node/node-engines.ts';

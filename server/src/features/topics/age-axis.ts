@@ -1,5 +1,5 @@
 /** The columns of a topic's timeline. Ages are on a logarithmic scale, so that an hour and a year both have room. */
-import { ageOfBucket } from '@robustmq/core/internal';
+import { ageOfBucket } from '@robustmq/core/internal/storage';
 
 /** The position of an age, from 0 for now to 1, is `log(1 + age / unitMs) / log(1 + spanMs / unitMs)`. */
 export interface AgeAxis {

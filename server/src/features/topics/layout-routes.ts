@@ -1,15 +1,15 @@
 import type { Topic } from '@robustmq/core';
+import { archiveTiers } from '@robustmq/core/internal/settings';
 import {
   addInstanceLayout,
   ageOfBucket,
-  archiveTiers,
   emptyInstanceLayout,
   type InstanceLayout,
   type LayoutQuery,
   type LayoutReport,
   type NextStep,
   type ShardLayout,
-} from '@robustmq/core/internal';
+} from '@robustmq/core/internal/storage';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';

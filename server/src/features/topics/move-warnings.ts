@@ -1,5 +1,8 @@
 import type { Topic, TopicSettings } from '@robustmq/core';
-import { archiveTiers, isUnhealthy, settlesWithin, storedBatchWarnings } from '@robustmq/core/internal';
+import { isUnhealthy } from '@robustmq/core/internal/engine';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
+import { archiveTiers } from '@robustmq/core/internal/settings';
+import { storedBatchWarnings } from '@robustmq/core/internal/topics';
 import type { AdminContext } from '../../admin/context.ts';
 
 const LOOKUP_MS = 2000;

@@ -1,5 +1,6 @@
 import type { Topic, TopicOverrides, TopicSettings } from '@robustmq/core';
-import type { DeletingChange, InternalStorage } from '@robustmq/core/internal';
+import type { DeletingChange } from '@robustmq/core/internal/settings';
+import type { InternalStorage } from '@robustmq/core/internal/storage';
 import type { FastifyRequest } from 'fastify';
 import type { Load, PolicyForecast } from '../cost/policy.ts';
 import type { StoredCost } from '../cost/prices.ts';

@@ -1,11 +1,6 @@
-import {
-  configurationOf,
-  createTopicFor,
-  deadLetterAuthorAnnotation,
-  leavesMqttName,
-  requestedMessageBytes,
-  withSharing,
-} from '@robustmq/broker-common/internal';
+import { deadLetterAuthorAnnotation } from '@robustmq/broker-common/internal/queue';
+import { requestedMessageBytes } from '@robustmq/broker-common/internal/runtime';
+import { configurationOf, createTopicFor, leavesMqttName, withSharing } from '@robustmq/broker-common/internal/topics';
 import {
   type JsonSchema,
   RobustError,
@@ -15,8 +10,8 @@ import {
   type Topic,
   type TopicOverrides,
 } from '@robustmq/core';
-import { topicOverrides } from '@robustmq/core/config';
-import { type DescribedSegment, holdOn, readerHoldsOn } from '@robustmq/core/internal';
+import { getTopicHold, readerHoldsOn, topicOverrides } from '@robustmq/core/internal/settings';
+import type { DescribedSegment } from '@robustmq/core/internal/shard';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
@@ -279,7 +274,7 @@ export function findTopic(context: AdminContext, name: string): Topic {
 function describeTopic(context: AdminContext, topic: Topic): TopicJson {
   const { name, id, shards, internal, settings, origins } = topic;
   const requested = requestedMessageBytes(topic);
-  const holders = [holdOn(topic), ...readerHoldsOn(topic)].flatMap((hold) => hold?.name ?? []);
+  const holders = [getTopicHold(topic), ...readerHoldsOn(topic)].flatMap((hold) => hold?.name ?? []);
   return {
     name,
     id,

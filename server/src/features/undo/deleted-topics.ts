@@ -1,6 +1,6 @@
 /** Lists the topics that only snapshots have. */
-import { TEMPORARY_ANNOTATION } from '@robustmq/broker-common/internal';
-import { hasAllOf, isInternal, originalOf } from '@robustmq/core/internal';
+import { TEMPORARY_ANNOTATION } from '@robustmq/broker-common/internal/topics';
+import { isInternal } from '@robustmq/core/internal/settings';
 import {
   chooseSnapshot,
   countSaved,
@@ -9,6 +9,7 @@ import {
   type SavedCounts,
   type SnapshotTopics,
 } from '@robustmq/core/internal/snapshot';
+import { hasAllOf, originalOf } from '@robustmq/core/internal/topics';
 import type { AdminContext } from '../../admin/context.ts';
 import { NodeSnapshots } from '../snapshots/node-snapshots.ts';
 

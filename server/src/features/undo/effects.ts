@@ -1,15 +1,12 @@
 /** Says what a deletion, a purge or a change of settings would destroy, and whether a backup can bring it back. */
-import { lagFrom, Pace, type Shard, type Topic, type TopicSettings } from '@robustmq/core';
-import {
-  type DeletingChange,
-  deletingChanges,
-  knownRetentions,
-  originalOf,
-  readReferences,
-  settlesWithin,
-  valueAt,
-} from '@robustmq/core/internal';
+
+import type { Shard, Topic, TopicSettings } from '@robustmq/core';
+import { lagFrom } from '@robustmq/core/internal/broker';
 import { formatUnit } from '@robustmq/core/internal/cli';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
+import { type DeletingChange, deletingChanges, valueAt } from '@robustmq/core/internal/settings';
+import { knownRetentions, readReferences } from '@robustmq/core/internal/shard';
+import { originalOf } from '@robustmq/core/internal/topics';
 import type { AdminContext } from '../../admin/context.ts';
 import { roughSize } from '../../cli/progress.ts';
 import { pluralize } from '../cost/format.ts';

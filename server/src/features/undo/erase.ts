@@ -1,8 +1,9 @@
 /** `topic delete --erase`: it succeeds only if nothing keeps the records. */
-import { isLetterWithRecordOf, letterTopicsAmong } from '@robustmq/broker-common/internal';
+import { isLetterWithRecordOf, letterTopicsAmong } from '@robustmq/broker-common/internal/queue';
 import { isStorageError, RobustError } from '@robustmq/core';
-import { errorMessage, KeptSegments, servicesOf, settlesWithin } from '@robustmq/core/internal';
+import { errorMessage, servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { Copies, CopySearch } from '@robustmq/core/internal/snapshot';
+import { KeptSegments } from '@robustmq/core/internal/topics';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { parseSwitch } from '../../admin/query.ts';

@@ -1,6 +1,7 @@
 /** Restores a topic's deny rules and schemas, and the positions of its Kafka groups. */
-import { Schemas } from '@robustmq/broker-common';
-import { deniesTopic, internalRegistry, restoreSchemas } from '@robustmq/broker-common/internal';
+
+import { deniesTopic } from '@robustmq/broker-common/internal/access';
+import { internalRegistry, restoreSchemas, Schemas } from '@robustmq/broker-common/internal/schemas';
 import { isPositionIn, restorePositions } from '@robustmq/broker-kafka/internal/mirror';
 import { isStorageError, type Topic } from '@robustmq/core';
 import { type FoundTopic, savedRecords, savedRows } from '@robustmq/core/internal/snapshot';

@@ -1,6 +1,8 @@
 /** Finds the offsets of one shard that a deletion, a purge or new settings remove. */
 import type { SegmentInfo, Shard, ShardOffsets, TopicSettings } from '@robustmq/core';
-import { type DeletingChange, Readers, servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import type { DeletingChange } from '@robustmq/core/internal/settings';
+import { Readers } from '@robustmq/core/internal/shard';
 import type { AdminContext } from '../../admin/context.ts';
 
 /** Records that expire within this time count as deleted at once. */

@@ -1,6 +1,7 @@
-import { withSharing } from '@robustmq/broker-common/internal';
-import { hasRole, RobustError, type TopicOverrides } from '@robustmq/core';
-import { topicOverrides } from '@robustmq/core/config';
+import { withSharing } from '@robustmq/broker-common/internal/topics';
+import { RobustError, type TopicOverrides } from '@robustmq/core';
+import { hasRole } from '@robustmq/core/internal/broker';
+import { topicOverrides } from '@robustmq/core/internal/settings';
 import type { TopicRestore, TopicRestores } from '@robustmq/core/internal/snapshot';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { silentLogger } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { HttpHook } from '../../../src/features/access/http-hook.ts';
 import { urlOf, withNode } from '../../support/node-fixture.ts';

@@ -1,5 +1,6 @@
-import { filterMatches, RuleBook } from '@robustmq/broker-common';
-import { rowCodec } from '@robustmq/core';
+import { RuleBook } from '@robustmq/broker-common/internal/access';
+import { filterMatches } from '@robustmq/broker-common/internal/topics';
+import { rowCodec } from '@robustmq/core/internal/meta';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ruleCodec } from '../../../../brokers/common/src/access/rows.ts';

@@ -1,4 +1,5 @@
-import { FollowedRows, type Meta, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { type Meta, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { FollowedRows } from '@robustmq/core/internal/meta';
 import { expect, test } from 'vitest';
 import { RULE_PREFIX, ruleCodec, ruleKey } from '../../../../brokers/common/src/access/rows.ts';
 import { command, recordingLogger, urlOf, withNode } from '../../support/node-fixture.ts';

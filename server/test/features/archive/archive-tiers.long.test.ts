@@ -1,9 +1,10 @@
 import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
-import { loadConfig } from '@robustmq/core/config';
-import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, startNode } from '@robustmq/server';
+import { loadConfig } from '@robustmq/core/internal/config';
+import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
+import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../../../src/node/plugins.ts';
 import { command, inFolder } from '../../support/node-fixture.ts';
 
 const ENGINE = join(import.meta.dirname, '../../../../core/test/archive/directory-engine.ts');

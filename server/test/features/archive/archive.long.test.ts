@@ -1,9 +1,10 @@
 import { readdir, readFile, rm, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
-import { loadConfig } from '@robustmq/core/config';
-import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, type RunningNode, startNode } from '@robustmq/server';
+import { loadConfig } from '@robustmq/core/internal/config';
+import { type RunningNode, startNode } from '@robustmq/server';
 import { expect, test, vi } from 'vitest';
+import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../../../src/node/plugins.ts';
 import { type CommandResult, command, inFolder, urlOf } from '../../support/node-fixture.ts';
 
 const ENGINE = join(import.meta.dirname, '../../../../core/test/archive/directory-engine.ts');

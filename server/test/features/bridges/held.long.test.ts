@@ -1,4 +1,4 @@
-import { heldTopicOf } from '@robustmq/core/internal';
+import { heldTopicOf } from '@robustmq/core/internal/broker';
 import { expect, onTestFinished, test } from 'vitest';
 import { BridgeSite, bridgesAt, bridgesSetting, numbered, Watcher } from '../../../../test/support/bridge-site.ts';
 import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';

@@ -1,9 +1,9 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { loadConfig } from '@robustmq/core/config';
-import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '@robustmq/server';
+import { loadConfig } from '@robustmq/core/internal/config';
 import { expect, test } from 'vitest';
 import { freePort } from '../../../../test/support/free-port.ts';
+import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../../../src/node/plugins.ts';
 import { command, FREE_PORTS, inFolder, withNode } from '../../support/node-fixture.ts';
 
 const withNewCluster = async (run) =>

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemRandom } from '@robustmq/core';
-import { initCluster } from '@robustmq/core/internal';
+import { initCluster } from '@robustmq/core/internal/cluster';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import mqtt from 'mqtt';

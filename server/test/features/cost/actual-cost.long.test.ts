@@ -1,5 +1,5 @@
 import { encodeBatch, systemClock } from '@robustmq/core';
-import type { ConfiguredEngine } from '@robustmq/core/config';
+import type { ConfiguredEngine } from '@robustmq/core/internal/config';
 import type { RunningNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
 import { writeRateOf } from '../../../src/features/cost/write-rate.ts';

@@ -1,6 +1,7 @@
 /** Runs core and the object engine in virtual time, and compares what the stores count with the forecast. */
 import { type EngineDefinition, encodeBatch, noopMetrics, openInstance, silentLogger } from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { openObjects } from '@robustmq/engine-objects';
 import s3Engine from '@robustmq/engine-s3';

@@ -1,4 +1,4 @@
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { History } from '../../../src/features/dashboard/history.ts';
 import { PrometheusMetrics } from '../../../src/metrics/prometheus.ts';

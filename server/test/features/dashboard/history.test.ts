@@ -1,5 +1,5 @@
 import { silentLogger } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { History } from '../../../src/features/dashboard/history.ts';
 import { PrometheusMetrics } from '../../../src/metrics/prometheus.ts';

@@ -1,4 +1,5 @@
-import { Queues, StateHost } from '@robustmq/broker-common';
+import { Queues } from '@robustmq/broker-common/internal/queue';
+import { StateHost } from '@robustmq/broker-common/internal/state';
 import { RobustError } from '@robustmq/core';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ServerProcess } from '../../../../test/support/server-process.ts';

@@ -1,6 +1,6 @@
 /** A dead letter is unfinished until it is dropped, or retried and acknowledged. Nothing deletes it unnoticed. */
-import { Queues } from '@robustmq/broker-common';
-import { servicesOf } from '@robustmq/core/internal';
+import { Queues } from '@robustmq/broker-common/internal/queue';
+import { servicesOf } from '@robustmq/core/internal/runtime';
 import { describe, expect, test } from 'vitest';
 import { channelOn, drainQueue, send } from '../../protocols/amqp/clients.ts';
 import { inFolder, urlOf, withNode } from '../../support/node-fixture.ts';

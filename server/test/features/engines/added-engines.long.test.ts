@@ -1,6 +1,6 @@
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { rowsOf } from '@robustmq/core/internal';
+import { rowsOf } from '@robustmq/core/internal/meta';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { isSavedRow } from '../../../../core/src/snapshot/meta-rows.ts';

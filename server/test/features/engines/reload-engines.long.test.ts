@@ -1,5 +1,5 @@
 import { silentLogger, systemRandom } from '@robustmq/core';
-import { initCluster } from '@robustmq/core/internal';
+import { initCluster } from '@robustmq/core/internal/cluster';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';

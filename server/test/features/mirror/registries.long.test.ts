@@ -1,7 +1,8 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
-import { LocalNodes, MemoryMeta } from '@robustmq/core/testing';
+import { LocalNodes } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { SchemaRegistry } from '../../../../brokers/common/src/schemas/registry.ts';
 import { openNode } from '../../../../core/test/storage/harness.ts';

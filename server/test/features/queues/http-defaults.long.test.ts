@@ -1,4 +1,4 @@
-import { Queues } from '@robustmq/broker-common';
+import { Queues } from '@robustmq/broker-common/internal/queue';
 import { expect, test } from 'vitest';
 import { urlOf, withNode } from '../../support/node-fixture.ts';
 import { POLL_OPTIONS, queueClient } from '../../support/queue-client.ts';

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { Queues } from '@robustmq/broker-common';
+import { Queues } from '@robustmq/broker-common/internal/queue';
 import { RobustError, StorageError } from '@robustmq/core';
 import { CompressionTypes, Kafka, logLevel, Partitioners } from 'kafkajs';
 import mqtt from 'mqtt';

@@ -1,5 +1,7 @@
-import { Queues, shardOf } from '@robustmq/broker-common';
-import { Readers, servicesOf } from '@robustmq/core/internal';
+import { Queues } from '@robustmq/broker-common/internal/queue';
+import { shardOf } from '@robustmq/broker-common/internal/topics';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import { expect, test } from 'vitest';
 import { readAll } from '../../../../core/test/storage/harness.ts';
 import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';

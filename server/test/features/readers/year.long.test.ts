@@ -6,7 +6,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test } from 'vitest';
 import { readAll } from '../../../../core/test/storage/harness.ts';

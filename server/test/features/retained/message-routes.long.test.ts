@@ -1,5 +1,5 @@
 /** The routes behind the dashboard's views of dead letters, delayed and retained messages, and clients. */
-import { EXPIRY_HEADERS } from '@robustmq/core';
+import { EXPIRY_HEADERS } from '@robustmq/core/internal/broker';
 import { connectAsync } from 'mqtt';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { TLS } from '../../../../test/support/dial.ts';

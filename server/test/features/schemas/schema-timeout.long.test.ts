@@ -1,4 +1,4 @@
-import { SCHEMA_LIMITS } from '@robustmq/broker-common';
+import { SCHEMA_LIMITS } from '@robustmq/broker-common/internal/schema-parsers';
 import { encodeBatch } from '@robustmq/core';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { decodeRecords, forEachBatch } from '@robustmq/core';
-import { NAME_INDEX_TOPIC } from '@robustmq/core/internal';
+import { NAME_INDEX_TOPIC } from '@robustmq/core/internal/broker';
 import { CompressionTypes, Kafka, logLevel } from 'kafkajs';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { Watcher } from '../../../../test/support/bridge-site.ts';

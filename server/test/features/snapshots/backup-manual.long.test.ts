@@ -2,11 +2,12 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
-import { loadConfig } from '@robustmq/core/config';
-import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, startNode } from '@robustmq/server';
+import { loadConfig } from '@robustmq/core/internal/config';
+import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { codeBlocksOf } from '../../../../test/support/manual-section.ts';
+import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../../../src/node/plugins.ts';
 import { connectionTo, withStore } from '../../support/engine-stores.ts';
 import { command, FREE_PORTS, inFolder } from '../../support/node-fixture.ts';
 import { append, nextSnapshot, recordsOf } from './site.ts';

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { StorageError, systemClock, systemRandom } from '@robustmq/core';
-import { pruneSnapshots, type TakeOptions, takeSnapshot } from '@robustmq/core/snapshot';
-import { SeededRandom } from '@robustmq/core/testing';
+import { pruneSnapshots, type TakeOptions, takeSnapshot } from '@robustmq/core/internal/snapshot';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { SnapshotFolder } from '../../../../core/src/snapshot/folder.ts';
 import { ExactlyOnce } from '../../../../test/faults/crash/transactions/exactly-once.ts';

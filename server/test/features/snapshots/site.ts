@@ -1,15 +1,8 @@
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import {
-  type Clock,
-  decodeRecords,
-  encodeBatch,
-  forEachBatch,
-  isVisibleToReaders,
-  type Meta,
-  silentLogger,
-} from '@robustmq/core';
+import { type Clock, decodeRecords, encodeBatch, forEachBatch, type Meta, silentLogger } from '@robustmq/core';
+import { isVisibleToReaders } from '@robustmq/core/internal/shard';
 import { type RunningNode, startNode } from '@robustmq/server';
 import { expect, onTestFinished } from 'vitest';
 import { nameAt } from '../../../../core/src/snapshot/format.ts';

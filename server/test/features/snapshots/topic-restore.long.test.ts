@@ -1,7 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { encodeBatch } from '@robustmq/core';
-import { Readers, servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import { timeOfName } from '@robustmq/core/internal/snapshot';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';

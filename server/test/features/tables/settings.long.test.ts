@@ -1,5 +1,5 @@
-import { resolveSettings } from '@robustmq/core';
-import { ALL_INTERNAL_TOPICS, tableSettingsOf } from '@robustmq/core/internal';
+import { ALL_INTERNAL_TOPICS } from '@robustmq/core/internal/broker';
+import { resolveSettings, tableSettingsOf } from '@robustmq/core/internal/settings';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { Kafka, logLevel } from 'kafkajs';
 import { expect, test } from 'vitest';

@@ -1,5 +1,6 @@
 import { encodeBatch } from '@robustmq/core';
-import { Readers, servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import { expect, test } from 'vitest';
 import { command, urlOf, withNode } from '../../support/node-fixture.ts';
 

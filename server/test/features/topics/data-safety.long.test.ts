@@ -4,11 +4,12 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { silentLogger, systemRandom } from '@robustmq/core';
-import { loadConfig } from '@robustmq/core/config';
-import { initCluster } from '@robustmq/core/internal';
+import { initCluster } from '@robustmq/core/internal/cluster';
+import { loadConfig } from '@robustmq/core/internal/config';
 import { MemoryMeta } from '@robustmq/core/testing';
-import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, startNode } from '@robustmq/server';
+import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
+import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../../../src/node/plugins.ts';
 import { command, configIn, FREE_PORTS, inFolder, urlOf, withNode } from '../../support/node-fixture.ts';
 
 async function reload(node, folder, yaml) {

@@ -1,6 +1,7 @@
 /** One client for each protocol, with its broker, on the virtual clock. Each uses the topics `bad` and `good`. */
 import type { Socket } from 'node:net';
-import { MemoryShare, noopMetrics, silentLogger, systemRandom } from '@robustmq/core';
+import { noopMetrics, silentLogger, systemRandom } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
 import { MemoryMeta } from '@robustmq/core/testing';
 import amqplib from 'amqplib';
 import { connectAsync } from 'mqtt';

@@ -1,7 +1,8 @@
 /** Tests the bridge between MQTT and AMQP through amq.topic. */
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { Publisher, Schemas } from '@robustmq/broker-common';
+import { Publisher } from '@robustmq/broker-common/internal/log';
+import { Schemas } from '@robustmq/broker-common/internal/schemas';
 import { StorageError, silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import rhea from 'rhea';

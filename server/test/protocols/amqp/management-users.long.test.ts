@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { Access } from '@robustmq/broker-common';
+import { Access } from '@robustmq/broker-common/internal/access';
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test, vi } from 'vitest';

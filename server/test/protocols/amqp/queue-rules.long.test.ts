@@ -1,5 +1,5 @@
 /** Topic rules for a queue that is stored in a separate topic, `amqp-.NAME`. */
-import { subjectOf } from '@robustmq/broker-common';
+import { subjectOf } from '@robustmq/broker-common/internal/schemas';
 import { silentLogger } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deflateSync } from 'node:zlib';
 import { silentLogger, systemRandom } from '@robustmq/core';
-import { initCluster } from '@robustmq/core/internal';
+import { initCluster } from '@robustmq/core/internal/cluster';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';

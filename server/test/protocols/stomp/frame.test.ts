@@ -1,5 +1,6 @@
-import { MemoryShare, RobustError } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { RobustError } from '@robustmq/core';
+import { MemoryShare } from '@robustmq/core/internal/runtime';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { FrameReader } from '../../../../brokers/common/src/protocol/frame-reader.ts';

@@ -1,4 +1,4 @@
-import type { SeededRandom } from '@robustmq/core/testing';
+import type { SeededRandom } from '@robustmq/core/internal/testing';
 import { FIELDS_10, FIELDS_091 } from './fields.ts';
 
 export const QUEUES = ['classic', 'quorum', 'dead', 'replies é/1'] as const;

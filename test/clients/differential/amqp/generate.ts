@@ -2,7 +2,7 @@
  * Generates scenarios with few names and many steps, so that features interact. Only steps that the model can predict
  * are kept.
  */
-import type { SeededRandom } from '@robustmq/core/testing';
+import type { SeededRandom } from '@robustmq/core/internal/testing';
 import { initialState, predict } from './model.ts';
 import type { State } from './state.ts';
 import {

@@ -1,5 +1,5 @@
 /** Generates random steps over very few names, so that features often interact. */
-import type { SeededRandom } from '@robustmq/core/testing';
+import type { SeededRandom } from '@robustmq/core/internal/testing';
 
 export const TOPICS = ['a', 'b'];
 export const GROUPS = ['g', 'h'];

@@ -1,5 +1,5 @@
 /** Generates a scenario with few clients and three topics, so that features interact. */
-import type { SeededRandom } from '@robustmq/core/testing';
+import type { SeededRandom } from '@robustmq/core/internal/testing';
 import { type ClientName, type Connect, isWorker, type Message, type QoS, SHARED_FILTER, type Step } from './steps.ts';
 
 const NAMES = ['a', 'b/1', 'b/1', 'b/2'];

@@ -1,4 +1,4 @@
-import type { SeededRandom } from '@robustmq/core/testing';
+import type { SeededRandom } from '@robustmq/core/internal/testing';
 import { REQUESTS } from './requests.ts';
 
 export const GROUPS = ['concurrent', 'ordered'] as const;

@@ -1,4 +1,4 @@
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { until } from '../../../support/wait.ts';
 import { recordsOf } from '../readers.ts';
 import { keys, type Transaction, type Writer } from '../writer.ts';

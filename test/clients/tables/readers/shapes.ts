@@ -1,5 +1,5 @@
 /** Random schemas, compatible changes and values, independent of a format's syntax. */
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import type { Format } from '../readings.ts';
 
 export type Scalar = keyof typeof VALUES;

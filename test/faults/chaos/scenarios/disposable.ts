@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { until } from '../../../support/wait.ts';
 import { AmqpLoad } from '../../crash/amqp.ts';
 import { ROCKET_SETTINGS, ROCKET_TOPIC, RocketLoad } from '../../crash/rocketmq.ts';

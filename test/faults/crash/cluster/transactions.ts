@@ -1,4 +1,4 @@
-import { shardOf } from '@robustmq/broker-common';
+import { shardOf } from '@robustmq/broker-common/internal/topics';
 import type { FaultRunner } from '../../../support/fault-runner.ts';
 import { inTime, until } from '../../../support/wait.ts';
 import { ExactlyOnce } from '../transactions/exactly-once.ts';

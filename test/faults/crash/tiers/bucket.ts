@@ -1,5 +1,5 @@
 import { GetObjectCommand, ListMultipartUploadsCommand, paginateListObjectsV2, S3Client } from '@aws-sdk/client-s3';
-import type { ArchiveManifest } from '@robustmq/core';
+import type { ArchiveManifest } from '@robustmq/core/internal/archive';
 import type { S3Server } from '../../../support/servers/s3-server.ts';
 
 export interface Segment {

@@ -1,6 +1,5 @@
-import { inTime } from '@robustmq/broker-common';
-import { sleep } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { settlesWithin, sleep } from '@robustmq/core/internal/runtime';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Coordinators } from '../../../../brokers/kafka/src/coordinator/coordinators.ts';
 import { CoreClient } from '../../../../brokers/kafka/test/support/core-client.ts';
@@ -26,7 +25,7 @@ const network: Network = {
       async call(...request) {
         beforeRequest?.(request[0]);
         const response = client.call(...request);
-        if (await inTime(world.clock, REQUEST_TIMEOUT_MS, response)) return response;
+        if (await settlesWithin(world.clock, REQUEST_TIMEOUT_MS, response)) return response;
         throw new Error('no response');
       },
       close: () => client.connection.close('shutdown'),

@@ -1,4 +1,5 @@
-import { decodeRecords, forEachBatch, isControl, nextOffset } from '@robustmq/core';
+import { decodeRecords, forEachBatch, nextOffset } from '@robustmq/core';
+import { isControl } from '@robustmq/core/internal/batch';
 import { fetchOne, produceTo } from '../../../../brokers/kafka/test/support/requests.ts';
 import { endingOf } from '../../../../core/src/batch/transactions/control-batch.ts';
 import { Client, type Network } from './client.ts';

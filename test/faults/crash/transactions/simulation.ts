@@ -1,6 +1,18 @@
-import { inTime } from '@robustmq/broker-common';
-import * as core from '@robustmq/core';
-import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import {
+  type Clock,
+  isStorageError,
+  type Nodes,
+  noopMetrics,
+  openInstance,
+  openStorage,
+  type Storage,
+  StorageError,
+  silentLogger,
+} from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal/cluster';
+import { settlesWithin, sleep } from '@robustmq/core/internal/runtime';
+import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { Coordinators } from '../../../../brokers/kafka/src/coordinator/coordinators.ts';
 import { DEFAULT_SETTINGS } from '../../../../brokers/kafka/src/settings.ts';
@@ -26,10 +38,10 @@ const MAX_DELAY_MS = 6000;
 
 interface SimulatedNode {
   readonly process: Process;
-  readonly clock: core.Clock;
-  readonly storage: core.Storage;
+  readonly clock: Clock;
+  readonly storage: Storage;
   readonly coordinators: Coordinators;
-  readonly services: Map<string, Parameters<core.Nodes['serve']>[1]>;
+  readonly services: Map<string, Parameters<Nodes['serve']>[1]>;
 }
 
 /**
@@ -48,7 +60,7 @@ export class Simulation implements Network {
     const random = new SeededRandom(seed);
     this.#random = random;
     this.#metaFaults = new MetaFaults(random, this.#clock);
-    const context = { config: { limitBytes: 2 ** 28 }, instance: 'bucket', random, metrics: core.noopMetrics };
+    const context = { config: { limitBytes: 2 ** 28 }, instance: 'bucket', random, metrics: noopMetrics };
     this.#bucket = memoryEngine.open({ ...context, health: () => {} });
   }
 
@@ -68,7 +80,7 @@ export class Simulation implements Network {
   }
 
   pause(ms: number): Promise<void> {
-    return core.sleep({ clock: this.#clock }, ms);
+    return sleep({ clock: this.#clock }, ms);
   }
 
   async connect(turn: number): Promise<NodeConnection> {
@@ -87,7 +99,7 @@ export class Simulation implements Network {
 
   async #play(load: ExactlyOnce): Promise<void> {
     this.#metaFaults.calm = true;
-    await core.foundCluster(this.#meta, { id: 'sim', founder: 1, random: this.#random });
+    await initCluster(this.#meta, { id: 'sim', founder: 1, random: this.#random });
     await Promise.all(NODES.map((id) => this.#start(id)));
     await load.createTopics();
     await Promise.all([load.run(50), this.#chaos().then(() => load.stop())]);
@@ -120,14 +132,14 @@ export class Simulation implements Network {
     const process = new Process();
     const clock = process.clock(this.#clock, 0);
     const meta = this.#metaFaults.of(this.#meta, process);
-    const world = { clock, meta, random: this.#random, logger: core.silentLogger, metrics: core.noopMetrics };
+    const world = { clock, meta, random: this.#random, logger: silentLogger, metrics: noopMetrics };
     const storage = await this.#openStorage(id, world, process).catch((error: unknown) => {
-      if (!core.isStorageError(error, 'META_UNAVAILABLE')) throw error;
+      if (!isStorageError(error, 'META_UNAVAILABLE')) throw error;
       process.kill();
     });
     if (storage === undefined) return this.#start(id);
     const services: SimulatedNode['services'] = new Map();
-    const nodes: core.Nodes = {
+    const nodes: Nodes = {
       call: (to, service, request) => this.#send(process, to, (node) => node.services.get(service)(request, id)),
       serve: (service, handler) => {
         services.set(service, handler);
@@ -139,14 +151,14 @@ export class Simulation implements Network {
     this.#nodes.set(id, { process, clock, storage, coordinators, services });
   }
 
-  async #openStorage(node: number, world: object, process: Process): Promise<core.Storage> {
+  async #openStorage(node: number, world: object, process: Process): Promise<Storage> {
     const definition = persistentEngine('bucket', 'cluster', { ...world, engine: await this.#bucket, process });
     const { signal } = new AbortController();
     const instance = { ...world, instance: 'bucket', node, dir: '/nowhere', config: {}, signal };
-    return core.openStorage({
+    return openStorage({
       ...world,
       nodeId: node,
-      engines: new Map([['bucket', await core.openInstance(definition, instance)]]),
+      engines: new Map([['bucket', await openInstance(definition, instance)]]),
       busy: () => 0,
       peers: (to) => ({
         ownShard: (topic, index) => {
@@ -190,13 +202,13 @@ export class Simulation implements Network {
   }
 
   async #withTimeout<T>(ms: number, answer: Promise<T>): Promise<T> {
-    if (await inTime(this.#clock, ms, answer)) return answer;
-    throw new core.StorageError('TIMEOUT', 'no answer');
+    if (await settlesWithin(this.#clock, ms, answer)) return answer;
+    throw new StorageError('TIMEOUT', 'no answer');
   }
 
   #liveNode(id: number): SimulatedNode {
     const node = this.#nodes.get(id);
-    if (node === undefined || node.process.isDead) throw new core.StorageError('NODE_DOWN', 'connection refused');
+    if (node === undefined || node.process.isDead) throw new StorageError('NODE_DOWN', 'connection refused');
     return node;
   }
 

@@ -3,8 +3,9 @@
  * protocol, or a name that a rule denies to the author: either may have appeared after the policy was authorized. An
  * author with `alter` on the cluster is not confined, because that user can change users and rules.
  */
-import { Access } from '@robustmq/broker-common';
-import { Bridge, type Steps } from '@robustmq/broker-common/internal';
+import { Access } from '@robustmq/broker-common/internal/access';
+import { Bridge } from '@robustmq/broker-common/internal/mqtt';
+import type { Steps } from '@robustmq/broker-common/internal/net';
 import type { BrokerContext, Operation, Resource } from '@robustmq/core';
 import { swapSeparators, TOPIC_EXCHANGE } from '../../bridge/names.ts';
 import { AmqpError } from '../../errors.ts';

@@ -1,9 +1,9 @@
 /** The pattern of a policy, which is matched whenever a name is declared. */
-import { compileNamePattern, type NamePattern } from '@robustmq/broker-common/internal';
-import { errorMessage } from '@robustmq/core/internal';
+import { compileNamePattern, type NamePattern } from '@robustmq/broker-common/internal/access';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../../errors.ts';
 
-export { type NamePattern, patternFor } from '@robustmq/broker-common/internal';
+export { type NamePattern, patternFor } from '@robustmq/broker-common/internal/access';
 
 /** @throws PRECONDITION_FAILED */
 export function compilePattern(source: string): NamePattern {

@@ -1,4 +1,4 @@
-import { Pace } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { FieldTable } from '../../model/message.ts';
 import type { KnownQueue } from '../catalog.ts';
 import type { ClientContext } from '../client-context.ts';

@@ -1,5 +1,5 @@
-import { type BrokerContext, Pace } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import type { BrokerContext } from '@robustmq/core';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import { type TtlPeriod, withPeriod } from '../../model/ttl-history.ts';
 import type { Catalog, KnownQueue } from '../catalog.ts';
 import { type PolicyEntry, type PolicyName, ttlHistoryKeyOf } from '../entries.ts';

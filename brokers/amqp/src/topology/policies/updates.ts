@@ -1,4 +1,5 @@
-import { type BrokerContext, Pace } from '@robustmq/core';
+import type { BrokerContext } from '@robustmq/core';
+import { Pace } from '@robustmq/core/internal/runtime';
 import type { Catalog } from '../catalog.ts';
 
 /** Applies changed policies to existing queues and exchanges in the background, yielding to the event loop. */

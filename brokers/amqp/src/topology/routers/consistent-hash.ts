@@ -1,4 +1,4 @@
-import type { Steps } from '@robustmq/broker-common/internal';
+import type { Steps } from '@robustmq/broker-common/internal/net';
 import { STEPS_PER_YIELD } from '../../limits.ts';
 import type { FieldTable, Message } from '../../model/message.ts';
 import { comparable, textOf } from '../fields.ts';

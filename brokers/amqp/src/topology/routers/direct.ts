@@ -1,4 +1,4 @@
-import type { Steps } from '@robustmq/broker-common/internal';
+import type { Steps } from '@robustmq/broker-common/internal/net';
 import { STEPS_PER_YIELD } from '../../limits.ts';
 import type { FieldTable } from '../../model/message.ts';
 import { type Route, type Router, SetMap } from './router.ts';

@@ -1,4 +1,4 @@
-import type { Steps } from '@robustmq/broker-common/internal';
+import type { Steps } from '@robustmq/broker-common/internal/net';
 import type { FieldTable } from '../../model/message.ts';
 
 export interface Route {

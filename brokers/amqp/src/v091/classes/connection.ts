@@ -1,9 +1,9 @@
 /** The connection handshake: start, start-ok, tune, tune-ok, open, open-ok. */
 
-import { ANONYMOUS, type Peer } from '@robustmq/broker-common';
-import { loginFrom } from '@robustmq/broker-common/internal';
+import { loginFrom, type Peer } from '@robustmq/broker-common/internal/net';
+import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
 import type { Principal } from '@robustmq/core';
-import { CORE_VERSION } from '@robustmq/core/internal';
+import { CORE_VERSION } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../../errors.ts';
 import type { FieldTable, FieldValue } from '../../model/message.ts';
 import type { AmqpServices } from '../../services.ts';

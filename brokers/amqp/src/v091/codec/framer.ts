@@ -1,4 +1,4 @@
-import { ChunkBuffer } from '@robustmq/broker-common/internal';
+import { ChunkBuffer } from '@robustmq/broker-common/internal/net';
 import { AmqpError } from '../../errors.ts';
 import { FRAME_END, FRAME_HEAD_BYTES, FRAME_OVERHEAD } from './frame.ts';
 import { Reader } from './reader.ts';

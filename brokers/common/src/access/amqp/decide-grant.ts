@@ -3,7 +3,7 @@
  * never gains any. Deny rules still stop it, including those that were deleted with the author.
  */
 import type { Operation, Principal, Resource, Role } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal';
+import { servicesOf } from '@robustmq/core/internal/runtime';
 import type { AccessStore } from '../access-store.ts';
 import { allowsTopicName, type RuleBook, type Verdict } from '../rules.ts';
 import type { AmqpAuthor, AmqpResource, AmqpTarget, Grant } from './resource.ts';

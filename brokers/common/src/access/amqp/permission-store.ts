@@ -1,5 +1,6 @@
-import { FollowedRows, type FollowedRowsOptions, RobustError, type RowCodec, rowCodec } from '@robustmq/core';
-import { KeyedLock, rowsOf, servicesOf } from '@robustmq/core/internal';
+import { RobustError } from '@robustmq/core';
+import { FollowedRows, type FollowedRowsOptions, type RowCodec, rowCodec, rowsOf } from '@robustmq/core/internal/meta';
+import { KeyedLock, servicesOf } from '@robustmq/core/internal/runtime';
 import { checkRuleUser } from '../check-rule.ts';
 import { digestOf } from '../rows.ts';
 import type { AmqpResource, AmqpTarget } from './resource.ts';

@@ -1,4 +1,4 @@
-import { lruCache } from '@robustmq/core/internal';
+import { lruCache } from '@robustmq/core/internal/runtime';
 import { compileNamePattern, escapePattern, type NamePattern } from '../name-pattern.ts';
 import type { AmqpTarget } from './resource.ts';
 

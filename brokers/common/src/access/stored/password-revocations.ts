@@ -1,4 +1,4 @@
-import { hasReference } from '@robustmq/core/internal';
+import { hasReference } from '@robustmq/core/internal/settings';
 import type { AccessOptions } from '../access-options.ts';
 import type { AccessStore } from '../access-store.ts';
 import type { UserRow } from '../rows.ts';

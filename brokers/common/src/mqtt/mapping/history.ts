@@ -1,6 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type BrokerContext, FollowedRows, isStorageError, type Meta, StorageError } from '@robustmq/core';
-import { Loop, pagesOf, type Service, settlesWithin } from '@robustmq/core/internal';
+import { type BrokerContext, isStorageError, type Meta, StorageError } from '@robustmq/core';
+import type { Service } from '@robustmq/core/internal/cluster';
+import { FollowedRows, pagesOf } from '@robustmq/core/internal/meta';
+import { Loop, settlesWithin } from '@robustmq/core/internal/runtime';
 import { otherNodeIds } from '../../net/reachable-nodes.ts';
 import { valueService } from '../../state/values.ts';
 import type { TopicMapping } from './mapping.ts';

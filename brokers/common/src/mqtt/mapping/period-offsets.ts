@@ -1,6 +1,6 @@
 /** Asks the shards where a period starts and ends, and whether its records are gone. */
-import { type Clock, Pace, type StorageAdapter, type Topic } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import type { Clock, StorageAdapter, Topic } from '@robustmq/core';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import { retryUntil } from '../../retry-until.ts';
 import type { Offsets } from './period.ts';
 import type { RuleSet } from './rule-set.ts';

@@ -1,6 +1,6 @@
 /** The Meta rows of a mapping's periods. The key of a row is the number of its period. */
 import { isDeepStrictEqual } from 'node:util';
-import { type RowCodec, rowCodec } from '@robustmq/core';
+import { type RowCodec, rowCodec } from '@robustmq/core/internal/meta';
 import type { Period } from './period.ts';
 import type { MappingRule } from './rule-set.ts';
 

@@ -1,4 +1,5 @@
-import { expiresAt, type RecordToWrite, type TopicSettings } from '@robustmq/core';
+import type { RecordToWrite, TopicSettings } from '@robustmq/core';
+import { expiresAt } from '@robustmq/core/internal/broker';
 
 /**
  * A message as brokers receive and deliver it. It follows MQTT's model, the richest of the publish-and-subscribe

@@ -4,7 +4,7 @@ import type { EventEmitter } from 'node:events';
 import { createRequire } from 'node:module';
 import type { Duplex } from 'node:stream';
 import { RobustError } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 
 export const QUIC_PACKAGE = '@currentspace/http3';
 /** An exact version, because we use private members. package.json names it too. */

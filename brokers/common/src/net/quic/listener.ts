@@ -1,9 +1,8 @@
 import type { X509Certificate } from 'node:crypto';
 import type { SecureContextOptions } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
-import { sleep } from '@robustmq/core';
-import type { TlsValues } from '@robustmq/core/config';
-import { bindError, Condition, errorMessage, settlesWithin } from '@robustmq/core/internal';
+import { bindError, Condition, errorMessage, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
+import type { TlsValues } from '@robustmq/core/internal/settings';
 import { ClientLog, type LogLimit } from '../client-log.ts';
 import { ConnectionLimiter } from '../connection-limiter.ts';
 import { DeadlineSweep } from '../deadline-sweep.ts';

@@ -1,5 +1,5 @@
 import { RobustError } from '@robustmq/core';
-import type { TlsValues } from '@robustmq/core/config';
+import type { TlsValues } from '@robustmq/core/internal/settings';
 import type { ListenerSettings } from '../listener-settings.ts';
 
 const TCP_ONLY = ['webSocket', 'proxyProtocol', 'reusePort'] as const;

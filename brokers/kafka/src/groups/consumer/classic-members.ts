@@ -2,7 +2,7 @@
  * Serves members of the classic protocol in a group that uses the consumer protocol. Their generation is their member
  * epoch. None of them is the leader: JoinGroup reconciles the member at once, and SyncGroup returns the result.
  */
-import { lruCache } from '@robustmq/core/internal';
+import { lruCache } from '@robustmq/core/internal/runtime';
 import type { ErrorName } from '../../error-codes.ts';
 import type { HeartbeatCommand, JoinCommand, LeaveCommand, SyncCommand } from '../commands.ts';
 import { CONSUMER, ownedPartitions, rackOf, subscribedTopics } from '../consumer-protocol.ts';

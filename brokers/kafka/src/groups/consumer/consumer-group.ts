@@ -5,7 +5,7 @@
  *     assignment epoch  the group epoch for which the members' targets were computed (target.ts)
  *     member epoch      the assignment epoch that a member has reached (reconcile.ts)
  */
-import type { LRUCache } from '@robustmq/core/internal';
+import type { LRUCache } from '@robustmq/core/internal/runtime';
 import type { Assignor } from './assignors.ts';
 import { areEqual, NO_PARTITIONS, type Partitions } from './partitions.ts';
 import { Subscriptions } from './subscriptions.ts';

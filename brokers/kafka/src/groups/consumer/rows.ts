@@ -1,7 +1,7 @@
 /**
  * Stores consumer-protocol groups in the head and member rows of classic groups, under an added `consumer` field.
  */
-import type { StateRecord } from '@robustmq/broker-common';
+import type { StateRecord } from '@robustmq/broker-common/internal/state';
 import { CONSUMER } from '../consumer-protocol.ts';
 import { headRecord, memberRecord, type StoredHead, type StoredMember } from '../records.ts';
 import { ConsumerGroup, type ConsumerMember } from './consumer-group.ts';

@@ -1,5 +1,5 @@
 /** A member's limits keep its row within one batch of `__groups`. A group's limits bound the work of an assignment. */
-import { SEPARATOR } from '@robustmq/broker-common/internal';
+import { SEPARATOR } from '@robustmq/broker-common/internal/state';
 
 export const MAX_TOPICS = 2500;
 export const MAX_PARTITIONS = 40_000;

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
-import { filteredName } from '@robustmq/broker-common';
+import { filteredName } from '@robustmq/broker-common/internal/topics';
 import { RobustError, type Topic } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+import { wouldAllow } from '@robustmq/core/internal/broker';
 import type { RequestContext } from '../../api/api.ts';
 import { nodeZones } from '../../api/cluster-brokers.ts';
 import { unfiltered } from '../../filtered/filtered-topics.ts';

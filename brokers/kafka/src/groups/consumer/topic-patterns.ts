@@ -1,6 +1,6 @@
 /** Matches regular-expression subscriptions against topic names, on a thread that starts with the first of them. */
 import { type Clock, type Logger, RobustError, type StorageAdapter } from '@robustmq/core';
-import { JobThread, lruCache, threadError } from '@robustmq/core/internal';
+import { JobThread, lruCache, threadError } from '@robustmq/core/internal/runtime';
 import { listedTopics, OFFSETS_TOPIC } from '../../offsets-topic/offsets-topic.ts';
 import type { Job, JobResult } from './pattern-worker.ts';
 

@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
-import { ChunkBuffer } from '@robustmq/broker-common/internal';
+import { ChunkBuffer } from '@robustmq/broker-common/internal/net';
 import type { Clock, Timer } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import {
   type ApiName,
   decodeResponse,

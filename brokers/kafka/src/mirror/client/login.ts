@@ -1,6 +1,5 @@
-import { SCRAM_ITERATIONS } from '@robustmq/broker-common';
-import { scramProof } from '@robustmq/broker-common/internal';
-import type { SourceConfig } from '@robustmq/core/internal';
+import { SCRAM_ITERATIONS, scramProof } from '@robustmq/broker-common/internal/access';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { ERRORS } from '../../error-codes.ts';
 import type { SourceConnection } from './connection.ts';
 import { errorNameOf, sourceDenied } from './errors.ts';

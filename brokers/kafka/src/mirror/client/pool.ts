@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
-import { dial } from '@robustmq/broker-common/internal';
+import { dial } from '@robustmq/broker-common/internal/net';
 import type { Clock, Random } from '@robustmq/core';
-import type { SourceConfig } from '@robustmq/core/internal';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { SourceConnection } from './connection.ts';
 import { sourceUnavailable } from './errors.ts';
 import { logIn } from './login.ts';

@@ -1,6 +1,6 @@
-import { Pace, type Topic } from '@robustmq/core';
-import { isControl, readHeader } from '@robustmq/core/batch';
-import { endingOf, settlesWithin } from '@robustmq/core/internal';
+import { readHeader, type Topic } from '@robustmq/core';
+import { endingOf, isControl } from '@robustmq/core/internal/batch';
+import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { MirrorContext } from '../context.ts';
 import type { Finding } from '../findings.ts';
 import { completeHead } from '../late-records.ts';

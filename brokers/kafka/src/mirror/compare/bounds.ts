@@ -3,7 +3,8 @@
  * source's offsets from before and after it was read.
  */
 import type { ShardOffsets, Topic } from '@robustmq/core';
-import { followsLogStart, tableSettingsOf } from '@robustmq/core/internal';
+import { tableSettingsOf } from '@robustmq/core/internal/settings';
+import { followsLogStart } from '@robustmq/core/internal/topics';
 import type { SourceClient } from '../client/source-client.ts';
 import type { Finding } from '../findings.ts';
 import { listOffsets, type Route } from '../source-view.ts';

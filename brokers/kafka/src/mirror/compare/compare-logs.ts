@@ -1,6 +1,6 @@
-import type { Pace } from '@robustmq/core';
-import { isControl, nextOffset, readHeader } from '@robustmq/core/batch';
-import { hasSameContent, isSameBytes } from '@robustmq/core/internal';
+import { nextOffset, readHeader } from '@robustmq/core';
+import { hasSameContent, isControl, isSameBytes } from '@robustmq/core/internal/batch';
+import type { Pace } from '@robustmq/core/internal/runtime';
 import { DisputedKeys } from './disputed-keys.ts';
 import { type ComparedLogs, type ComparedRange, Cursor, type Difference, type Entry } from './log-cursor.ts';
 

@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { selects } from '@robustmq/core/internal';
+import { selects } from '@robustmq/core/internal/mirror';
 import { type MirrorContext, notMirrored } from '../context.ts';
 import type { Reports } from '../reports.ts';
 import type { Source } from '../source.ts';

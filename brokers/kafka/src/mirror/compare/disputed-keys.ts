@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import type { Pace } from '@robustmq/core';
+import type { Pace } from '@robustmq/core/internal/runtime';
 import { type ComparedLogs, type ComparedRange, type Difference, type Entry, entriesIn } from './log-cursor.ts';
 
 const HASH_DIGITS = 13;

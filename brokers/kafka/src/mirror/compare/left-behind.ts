@@ -1,5 +1,7 @@
 import type { Topic } from '@robustmq/core';
-import { errorMessage, holdOn, UNCOPIED_DATA } from '@robustmq/core/internal';
+import { UNCOPIED_DATA } from '@robustmq/core/internal/mirror';
+import { errorMessage } from '@robustmq/core/internal/runtime';
+import { getTopicHold } from '@robustmq/core/internal/settings';
 import type { Finding } from '../findings.ts';
 import type { Source } from '../source.ts';
 import { listOffsets, type SourceView } from '../source-view.ts';
@@ -36,7 +38,9 @@ export async function unfinishedQueues(
 ): Promise<Finding[]> {
   const { source, view } = options;
   // a stream has no acknowledgements
-  const topics = mirrors.filter((topic) => holdOn(topic) !== undefined && holdOn(topic)?.retention === undefined);
+  const topics = mirrors.filter(
+    (topic) => getTopicHold(topic) !== undefined && getTopicHold(topic)?.retention === undefined,
+  );
   if (topics.length === 0) return [];
   const routes = topics.flatMap((topic) => view.routesOf(topic));
   const [startOf, endOf] = [

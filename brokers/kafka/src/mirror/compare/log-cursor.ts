@@ -1,4 +1,5 @@
-import { decodeRecordsAsync, isControl, nextOffset, readHeader, type StoredRecord } from '@robustmq/core/batch';
+import { nextOffset, readHeader, type StoredRecord } from '@robustmq/core';
+import { decodeRecordsAsync, isControl } from '@robustmq/core/internal/batch';
 
 /** One side of a comparison. */
 export interface ComparedLog {

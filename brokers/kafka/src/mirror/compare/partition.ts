@@ -1,14 +1,8 @@
-import { readSkippingTrimmed } from '@robustmq/broker-common/internal';
-import {
-  type Clock,
-  expiresAt,
-  isVisibleToReaders,
-  Pace,
-  readHeader,
-  type Shard,
-  type ShardOffsets,
-  type Topic,
-} from '@robustmq/core';
+import { readSkippingTrimmed } from '@robustmq/broker-common/internal/log';
+import { type Clock, readHeader, type Shard, type ShardOffsets, type Topic } from '@robustmq/core';
+import { expiresAt } from '@robustmq/core/internal/broker';
+import { Pace } from '@robustmq/core/internal/runtime';
+import { isVisibleToReaders } from '@robustmq/core/internal/shard';
 import { gapsIn } from '../../fetch/for-mirror.ts';
 import { inTime, type MirrorContext } from '../context.ts';
 import { reasonOf } from '../errors.ts';

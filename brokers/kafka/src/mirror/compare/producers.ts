@@ -1,6 +1,6 @@
 /** Finds out who still writes to a source. */
 import type { Clock } from '@robustmq/core';
-import type { SourceConfig } from '@robustmq/core/internal';
+import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { checkErrorCode } from '../client/errors.ts';
 import type { SourceClient } from '../client/source-client.ts';
 import type { Finding } from '../findings.ts';

@@ -1,5 +1,6 @@
-import { Pace, sleep, type Topic } from '@robustmq/core';
-import type { MirrorHead } from '@robustmq/core/internal';
+import type { Topic } from '@robustmq/core';
+import { Pace, sleep } from '@robustmq/core/internal/runtime';
+import type { MirrorHead } from '@robustmq/core/internal/shard';
 import { type MirrorContext, stillMirrored } from '../context.ts';
 import { NoAnswer } from '../errors.ts';
 import type { Finding } from '../findings.ts';

@@ -1,5 +1,5 @@
 import type { Topic } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { inTime, type MirrorContext, stillMirrored } from '../context.ts';
 import { reasonOf } from '../errors.ts';
 import type { Check, Finding } from '../findings.ts';

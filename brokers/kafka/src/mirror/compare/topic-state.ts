@@ -2,9 +2,12 @@
  * Finds the topics that an internal topic still has state for. A source runs this for its mirror. It relies only on the
  * keys, and on where ids and names are stored as JSON.
  */
-import { readQueueRecord, SEPARATOR } from '@robustmq/broker-common/internal';
-import { expiresAt, type Pace, type Topic } from '@robustmq/core';
-import { holdOn } from '@robustmq/core/internal';
+import { readQueueRecord } from '@robustmq/broker-common/internal/queue';
+import { SEPARATOR } from '@robustmq/broker-common/internal/state';
+import type { Topic } from '@robustmq/core';
+import { expiresAt } from '@robustmq/core/internal/broker';
+import type { Pace } from '@robustmq/core/internal/runtime';
+import { getTopicHold } from '@robustmq/core/internal/settings';
 import { type ComparedLog, entriesIn } from './log-cursor.ts';
 
 export const QUEUES = '__queues';
@@ -81,7 +84,7 @@ export async function findTopicState(search: StateSearch): Promise<TopicState> {
 
 /** By shard, the offset below which the topic's queue has finished all messages. */
 export function floorsOf(topic: Topic, progress: TopicState | undefined): (shard: number) => number {
-  const [floors, held] = [progress?.get(topic.name), holdOn(topic)?.from];
+  const [floors, held] = [progress?.get(topic.name), getTopicHold(topic)?.from];
   return (shard) => Math.max(floors?.[shard] ?? 0, held?.[shard] ?? 0);
 }
 

@@ -1,7 +1,8 @@
 /** Compares which topics the two sides have, and their settings. */
-import { DERIVED_PREFIX } from '@robustmq/broker-common/internal';
+import { DERIVED_PREFIX } from '@robustmq/broker-common/internal/topics';
 import type { Topic } from '@robustmq/core';
-import { holdOn, queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX, selects } from '@robustmq/core/internal';
+import { selects } from '@robustmq/core/internal/mirror';
+import { getTopicHold, queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from '@robustmq/core/internal/settings';
 import { ERRORS } from '../../error-codes.ts';
 import type { MirrorContext } from '../context.ts';
 import { CannotFollow, reasonOf } from '../errors.ts';
@@ -94,7 +95,7 @@ export function inferredQueueNote(topic: Topic): Finding[] {
   const queue = queueOfSeparateTopic(topic.name);
   const also = queue === undefined ? '' : `, and the same for the topic ${queue}`;
   const message = `the mirror could not tell whether an AMQP queue created it, so RabbitMQ permissions alone do not cover it here. For each user of such a queue, run: robust-server acl add allow USER create,read,write topic ${topic.name}${also}`;
-  const isInferred = holdOn(topic)?.id === ASSUMED_QUEUE_ID;
+  const isInferred = getTopicHold(topic)?.id === ASSUMED_QUEUE_ID;
   return isInferred ? [{ check: 'settings', kind: 'note', isUnchecked: true, topic: topic.name, message }] : [];
 }
 

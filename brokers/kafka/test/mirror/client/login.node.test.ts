@@ -1,5 +1,5 @@
 import { fileURLToPath } from 'node:url';
-import { Access } from '@robustmq/broker-common';
+import { Access } from '@robustmq/broker-common/internal/access';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';

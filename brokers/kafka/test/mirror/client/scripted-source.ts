@@ -1,6 +1,6 @@
 import { Duplex } from 'node:stream';
 import { systemRandom } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/testing';
+import { VirtualClock } from '@robustmq/core/internal/testing';
 import { onTestFinished } from 'vitest';
 import { encodeResponse, readRequestHeader, skipHeaderTags } from '../../../src/messages.ts';
 import { SOURCE_APIS } from '../../../src/mirror/client/apis.ts';

@@ -1,5 +1,4 @@
-import { sleep, trustedTime } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage, sleep, trustedTime } from '@robustmq/core/internal/runtime';
 import type { Publish } from '../../codec/packet/publish.ts';
 import { toMessage } from '../../session/message-packets.ts';
 import { type Answer, textOf } from '../outgoing/message.ts';

@@ -1,7 +1,9 @@
-import { type Message, recordsAt } from '@robustmq/broker-common';
-import { appendWhenReady } from '@robustmq/broker-common/internal';
+import { appendWhenReady, recordsAt } from '@robustmq/broker-common/internal/log';
+import type { Message } from '@robustmq/broker-common/internal/mqtt';
 import { type BrokerContext, encodeBatch, type InternalTopic, type RecordToWrite, type Shard } from '@robustmq/core';
-import { heldTopicOf, lruCache, Readers, Semaphore, servicesOf, splitBySize } from '@robustmq/core/internal';
+import { heldTopicOf } from '@robustmq/core/internal/broker';
+import { lruCache, Semaphore, servicesOf, splitBySize } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import type { ShardOffset } from '../../fanout/shared-group.ts';
 import type { MqttServices } from '../../services.ts';
 import type { StoredShardOffset } from '../../session/records.ts';

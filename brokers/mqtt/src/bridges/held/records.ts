@@ -2,7 +2,7 @@
  * The records of a bridge's log of held messages. Each is a valid dead letter with one more header.
  */
 import { crc32 } from 'node:zlib';
-import type { Message } from '@robustmq/broker-common';
+import type { Message } from '@robustmq/broker-common/internal/mqtt';
 import type { RecordHeader, RecordToWrite, StoredRecord } from '@robustmq/core';
 import type { StoredShardOffset } from '../../session/records.ts';
 import { NO_RETRY } from '../dead-letters.ts';

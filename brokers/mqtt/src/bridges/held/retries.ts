@@ -1,5 +1,4 @@
-import { sleep, trustedTime } from '@robustmq/core';
-import { Condition, errorMessage } from '@robustmq/core/internal';
+import { Condition, errorMessage, sleep, trustedTime } from '@robustmq/core/internal/runtime';
 import type { Publish } from '../../codec/packet/publish.ts';
 import type { ShardOffset } from '../../fanout/shared-group.ts';
 import { toPublish } from '../../session/message-packets.ts';

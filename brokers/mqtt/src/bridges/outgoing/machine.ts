@@ -2,7 +2,7 @@
  * The outgoing side of a bridge, as a state machine with one {@link OutgoingMessage} for each packet id. It has no
  * socket, timer or storage, and outlives connections. Events come in as calls, and effects leave through the port.
  */
-import { lruCache } from '@robustmq/core/internal';
+import { lruCache } from '@robustmq/core/internal/runtime';
 import type { Puback } from '../../codec/packet/puback.ts';
 import type { Publish } from '../../codec/packet/publish.ts';
 import type { Pubrec } from '../../codec/packet/pubrec.ts';

@@ -1,5 +1,5 @@
-import type { QoS } from '@robustmq/broker-common';
-import { unpooledCopy } from '@robustmq/core/internal';
+import type { QoS } from '@robustmq/broker-common/internal/mqtt';
+import { unpooledCopy } from '@robustmq/core/internal/runtime';
 import { ConnectRefused, MqttError, malformed, protocolError } from '../../errors.ts';
 import { ByteReader } from '../byte-reader.ts';
 import { type Properties, type PropertyName, readProperties } from '../properties.ts';

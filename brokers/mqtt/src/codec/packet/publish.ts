@@ -1,4 +1,4 @@
-import type { QoS } from '@robustmq/broker-common';
+import type { QoS } from '@robustmq/broker-common/internal/mqtt';
 import { malformed, protocolError } from '../../errors.ts';
 import { ByteReader } from '../byte-reader.ts';
 import { ByteWriter, sizeOfVarint, writeVarint } from '../byte-writer.ts';

@@ -1,4 +1,4 @@
-import type { QoS, UserProperty } from '@robustmq/broker-common';
+import type { QoS, UserProperty } from '@robustmq/broker-common/internal/mqtt';
 import { malformed } from '../../errors.ts';
 import { ByteReader } from '../byte-reader.ts';
 import { FilterCount } from '../limits.ts';

@@ -1,7 +1,8 @@
 /** Finds, in one shard of `__sessions`, the sessions that have not read up to given offsets. */
 import { crc32 } from 'node:zlib';
-import type { TopicMapping } from '@robustmq/broker-common';
-import type { Pace, StorageAdapter, Topic } from '@robustmq/core';
+import type { TopicMapping } from '@robustmq/broker-common/internal/mqtt';
+import type { StorageAdapter, Topic } from '@robustmq/core';
+import type { Pace } from '@robustmq/core/internal/runtime';
 import { BRIDGE_CLIENT_PREFIX } from '../../bridges/session-id.ts';
 import type { Positions, StoredFilter, StoredSession, StoredShardOffset } from '../records.ts';
 import type { Sessions } from '../sessions.ts';

@@ -1,7 +1,8 @@
 /** Asks the nodes of connected clients for their positions, because the stored ones may be a day old. */
-import { valueService } from '@robustmq/broker-common/internal';
-import { type BrokerContext, Pace } from '@robustmq/core';
-import type { Service } from '@robustmq/core/internal';
+import { valueService } from '@robustmq/broker-common/internal/state';
+import type { BrokerContext } from '@robustmq/core';
+import type { Service } from '@robustmq/core/internal/cluster';
+import { Pace } from '@robustmq/core/internal/runtime';
 import { nodeOf } from '../connection-id.ts';
 import type { Positions, StoredShardOffset } from '../records.ts';
 import type { ConnectedReader } from '../session-channel.ts';

@@ -1,11 +1,11 @@
 import {
   fromRecord,
-  RecordFilter,
   SubscriptionTrie,
   secondsLeft,
   type TopicMapping,
   withExpiry,
-} from '@robustmq/broker-common';
+} from '@robustmq/broker-common/internal/mqtt';
+import { RecordFilter } from '@robustmq/broker-common/internal/topics';
 import type { Shard, StoredRecord } from '@robustmq/core';
 import type { OffsetRanges } from '../../fanout/offset-ranges.ts';
 import { groupId } from '../../fanout/shared-groups.ts';

@@ -1,8 +1,12 @@
 /** Tells core what persistent sessions are owed, and ends those that lose a message to a written retention. */
-import { shardOf, type TopicMapping } from '@robustmq/broker-common';
-import { valueService } from '@robustmq/broker-common/internal';
-import { type BrokerContext, type Counter, deletionTime, Pace, RobustError, type Topic } from '@robustmq/core';
-import type { Claim, Question, ReaderKind, Service } from '@robustmq/core/internal';
+
+import type { TopicMapping } from '@robustmq/broker-common/internal/mqtt';
+import { valueService } from '@robustmq/broker-common/internal/state';
+import { shardOf } from '@robustmq/broker-common/internal/topics';
+import { type BrokerContext, type Counter, RobustError, type Topic } from '@robustmq/core';
+import type { Service } from '@robustmq/core/internal/cluster';
+import { deletionTime, Pace } from '@robustmq/core/internal/runtime';
+import type { Claim, Question, ReaderKind } from '@robustmq/core/internal/shard';
 import { BRIDGE_CLIENT_PREFIX } from '../../bridges/session-id.ts';
 import type { GroupProgressStore } from '../../fanout/group-progress.ts';
 import { OffsetRanges } from '../../fanout/offset-ranges.ts';

@@ -2,10 +2,10 @@
  * What sessions are owed, for a node that runs no MQTT broker. It knows no mappings, so it reads the sessions' log and
  * claims all records from their positions on.
  */
-import type { StateRecord } from '@robustmq/broker-common';
-import { loadState } from '@robustmq/broker-common/internal';
-import { type Clock, deletionTime, Pace, type StorageAdapter } from '@robustmq/core';
-import type { Claim, Question } from '@robustmq/core/internal';
+import { loadState, type StateRecord } from '@robustmq/broker-common/internal/state';
+import type { Clock, StorageAdapter } from '@robustmq/core';
+import { deletionTime, Pace } from '@robustmq/core/internal/runtime';
+import type { Claim, Question } from '@robustmq/core/internal/shard';
 import type { StoredShardOffset } from '../records.ts';
 import { Sessions, shardOf } from '../sessions.ts';
 import { sharedParts } from '../shared-filter.ts';

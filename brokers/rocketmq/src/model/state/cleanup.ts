@@ -1,5 +1,6 @@
-import type { StateHost } from '@robustmq/broker-common';
-import { type BrokerContext, sleep } from '@robustmq/core';
+import type { StateHost } from '@robustmq/broker-common/internal/state';
+import type { BrokerContext } from '@robustmq/core';
+import { sleep } from '@robustmq/core/internal/runtime';
 import type { Command } from './commands.ts';
 
 const CLEANUP_INTERVAL_MS = 600_000;

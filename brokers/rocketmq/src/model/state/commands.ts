@@ -2,7 +2,14 @@
  * The commands and replies of the broker's state machine. They are plain values, so any node can send them to the
  * owner.
  */
-import { type Answer, answerTo, type Reply, type StateRecord, type Step, type Where } from '@robustmq/broker-common';
+import {
+  type Answer,
+  answerTo,
+  type Reply,
+  type StateRecord,
+  type Step,
+  type Where,
+} from '@robustmq/broker-common/internal/state';
 
 export const STATE_TOPIC = '__robust.rocketmq';
 

@@ -9,7 +9,14 @@
  *
  * The first commit or rollback wins. A half message is stored here and not in its topic, so it blocks no reader.
  */
-import { type Answer, answerTo, DueTimes, type Reply, type StateRecord, type Step } from '@robustmq/broker-common';
+import {
+  type Answer,
+  answerTo,
+  DueTimes,
+  type Reply,
+  type StateRecord,
+  type Step,
+} from '@robustmq/broker-common/internal/state';
 import { decodeRecords, type Shard } from '@robustmq/core';
 import { answer, type CommandOf, type DueHalf, type ShardRef } from './commands.ts';
 import { type Half, halfRecord, type Progress, progressRecord } from './records.ts';

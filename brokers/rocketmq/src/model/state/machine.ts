@@ -1,5 +1,5 @@
 /** One state machine per shard of the internal topic. It holds all of the broker's durable state other than queues. */
-import type { Answer, Machine, Step } from '@robustmq/broker-common';
+import type { Answer, Machine, Step } from '@robustmq/broker-common/internal/state';
 import type { Command } from './commands.ts';
 import { HalfMessages, type HalfOptions } from './halves.ts';
 import { OffsetsAndLocks } from './positions.ts';

@@ -2,7 +2,7 @@
  * The pure state machine for group offsets and queue locks. A lock's holder is stored, but its expiry time is not, so
  * the lock's timeout restarts when another node takes over the state shard.
  */
-import type { Answer, StateRecord, Step } from '@robustmq/broker-common';
+import type { Answer, StateRecord, Step } from '@robustmq/broker-common/internal/state';
 import { answer, type CommandOf, type GroupOffsets, type ShardRef } from './commands.ts';
 import { lockRecord, offsetRecord, placeKey } from './records.ts';
 

@@ -7,9 +7,14 @@
  *     l group, topic id, shard   the client that has locked the queue
  */
 
-import type { StateRecord } from '@robustmq/broker-common';
-import { checkedCodec, keyOf, SEPARATOR, unknownRecord } from '@robustmq/broker-common/internal';
-import { unpooledCopy } from '@robustmq/core/internal';
+import {
+  checkedCodec,
+  keyOf,
+  SEPARATOR,
+  type StateRecord,
+  unknownRecord,
+} from '@robustmq/broker-common/internal/state';
+import { unpooledCopy } from '@robustmq/core/internal/runtime';
 import type { HalfMetadata, ShardRef } from './commands.ts';
 
 export interface Half {

@@ -1,4 +1,4 @@
-import { decodeText } from '@robustmq/core/config';
+import { decodeText } from '@robustmq/core/internal/config';
 import type { Command } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 

@@ -45,7 +45,7 @@ export const userAdd: Command = {
   async run(call) {
     const given = await givenPassword(call, userAdd);
     // imported lazily, since the package is large
-    const { newPassword } = await import('@robustmq/broker-common');
+    const { newPassword } = await import('@robustmq/broker-common/internal/access');
     const user = {
       name: call.operands[0] ?? '',
       role: roleIn(call, userAdd) ?? 'none',

@@ -5,7 +5,7 @@
  *     topic [read|write|readwrite|deny] FILTER      for the last user named, or before that for anonymous clients
  *     pattern [read|write|readwrite|deny] FILTER    for all clients, with %u and %c
  */
-import { topicFilterProblem } from '@robustmq/broker-common';
+import { topicFilterProblem } from '@robustmq/broker-common/internal/topics';
 import { IMPORT_LIMITS } from '../access-json.ts';
 import { type Finding, linesOf, quoted, trimBlanks } from './lines.ts';
 

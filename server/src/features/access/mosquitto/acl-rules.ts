@@ -4,8 +4,8 @@
  * two cannot agree, the rules grant less and a finding says so.
  */
 
-import { filterCovers, filtersMeet, type Rule, topicFilterProblem } from '@robustmq/broker-common';
-import { mayNameTopic } from '@robustmq/broker-common/internal';
+import type { Rule } from '@robustmq/broker-common/internal/access';
+import { filterCovers, filtersMeet, mayNameTopic, topicFilterProblem } from '@robustmq/broker-common/internal/topics';
 import { IMPORT_LIMITS } from '../access-json.ts';
 import { userProblem } from '../rule-problem.ts';
 import type { AclEntry, AclFile } from './acl-file.ts';

@@ -1,5 +1,5 @@
 /** Imports mosquitto's files through the Admin API. */
-import type { ImportOptions, Rule } from '@robustmq/broker-common';
+import type { ImportOptions, Rule } from '@robustmq/broker-common/internal/access';
 import type { Role } from '@robustmq/core';
 import { type AccessImportJson, type AccessImportResultJson, IMPORT_LIMITS } from '../access-json.ts';
 import type { AclFile } from './acl-file.ts';

@@ -1,4 +1,4 @@
-import { decodeText } from '@robustmq/core/config';
+import { decodeText } from '@robustmq/core/internal/config';
 
 export interface Line {
   /** From 1. */

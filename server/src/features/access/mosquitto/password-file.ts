@@ -1,5 +1,5 @@
 /** mosquitto's `password_file`: one `USER:HASH` per line. */
-import type { ImportedUser, PasswordHash } from '@robustmq/broker-common';
+import type { ImportedUser, PasswordHash } from '@robustmq/broker-common/internal/access';
 import { IMPORT_LIMITS } from '../access-json.ts';
 import { type Finding, linesOf, quoted, trimBlanks } from './lines.ts';
 

@@ -1,14 +1,13 @@
+import { StorageError, systemClock, systemRandom } from '@robustmq/core';
 import {
+  dryRunRestore,
+  type MissingRange,
   type RestoredTopic,
   type RestoreOptions,
   type RestoreReport,
   restoreArchive,
-  StorageError,
-  systemClock,
-  systemRandom,
-} from '@robustmq/core';
-import { formatUnit } from '@robustmq/core/config';
-import { dryRunRestore, type MissingRange } from '@robustmq/core/internal';
+} from '@robustmq/core/internal/archive';
+import { formatUnit } from '@robustmq/core/internal/runtime';
 import { type Call, type Command, printResult } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import { withProgress } from '../../../cli/progress.ts';

@@ -1,4 +1,4 @@
-import type { Amount, ManifestStatus, ShardArchiveStatus } from '@robustmq/core';
+import type { Amount, ManifestStatus, ShardArchiveStatus } from '@robustmq/core/internal/archive';
 import { formatUnit, messageWithHint } from '@robustmq/core/internal/cli';
 import { ADMIN_FLAG, type Command, JSON_FLAG, printResult } from '../../../cli/command.ts';
 import { roughSize } from '../../../cli/progress.ts';

@@ -1,14 +1,14 @@
+import { type ArchiveReader, isStorageError, RobustError, StorageError } from '@robustmq/core';
 import {
   type ArchiveManifest,
-  type ArchiveReader,
-  isStorageError,
+  manifestToRestore,
+  missingRanges,
   openArchive,
-  RobustError,
   readManifest,
-  StorageError,
-} from '@robustmq/core';
-import type { Config, ConfiguredEngine } from '@robustmq/core/config';
-import { archiveTiers, instancesOf, manifestToRestore, missingRanges, segmentIdPrefix } from '@robustmq/core/internal';
+} from '@robustmq/core/internal/archive';
+import type { Config, ConfiguredEngine } from '@robustmq/core/internal/config';
+import { archiveTiers, instancesOf } from '@robustmq/core/internal/settings';
+import { segmentIdPrefix } from '@robustmq/core/internal/shard';
 import { type Call, CONFIG_FLAGS, type Command, type Flag, JSON_FLAG } from '../../../cli/command.ts';
 import { configure } from '../../../cli/configure.ts';
 import { keepAlive } from '../../../cli/keep-alive.ts';

@@ -1,6 +1,6 @@
-import { type Amount, type ErrorJson, StorageError, verifyArchive } from '@robustmq/core';
-import { formatUnit } from '@robustmq/core/config';
-import { errorToJson } from '@robustmq/core/internal';
+import { StorageError } from '@robustmq/core';
+import { type Amount, verifyArchive } from '@robustmq/core/internal/archive';
+import { type ErrorJson, errorToJson, formatUnit } from '@robustmq/core/internal/runtime';
 import { type Call, type Command, EXIT } from '../../../cli/command.ts';
 import { roughSize, type ShowProgress, withProgress } from '../../../cli/progress.ts';
 import { table } from '../../../cli/table.ts';

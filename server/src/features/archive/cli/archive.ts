@@ -1,14 +1,13 @@
+import { StorageError, systemClock } from '@robustmq/core';
 import {
   type ArchivedSegment,
-  abortedInArchive,
   archivedBatches,
+  joinTiers,
   manifestNumbers,
-  Pace,
-  StorageError,
-  systemClock,
-} from '@robustmq/core';
-import { formatUnit } from '@robustmq/core/config';
-import { joinTiers, tierLookup } from '@robustmq/core/internal';
+  tierLookup,
+} from '@robustmq/core/internal/archive';
+import { abortedInArchive } from '@robustmq/core/internal/batch';
+import { formatUnit, Pace } from '@robustmq/core/internal/runtime';
 import { type Call, type Command, EXIT, printResult } from '../../../cli/command.ts';
 import { integerFlag } from '../../../cli/parse.ts';
 import { table } from '../../../cli/table.ts';

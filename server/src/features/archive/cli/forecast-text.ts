@@ -1,4 +1,4 @@
-import type { TopicForecast } from '@robustmq/core/internal';
+import type { TopicForecast } from '@robustmq/core/internal/archive';
 import { DAMAGE_CODES, formatUnit } from '@robustmq/core/internal/cli';
 import { table } from '../../../cli/table.ts';
 import type { ArchiveJson } from '../archive-routes.ts';

@@ -1,4 +1,4 @@
-import type { Amount } from '@robustmq/core';
+import type { Amount } from '@robustmq/core/internal/archive';
 import { RobustError, sleep, systemClock } from '@robustmq/core/internal/cli';
 import { ARCHIVE } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';

@@ -1,4 +1,4 @@
-import type { OrphanObject } from '@robustmq/core';
+import type { OrphanObject } from '@robustmq/core/internal/archive';
 import { formatUnit } from '@robustmq/core/internal/cli';
 
 /**

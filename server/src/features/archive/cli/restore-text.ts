@@ -1,8 +1,8 @@
 /** Describes what an archive or a restore lacks, and how to get it. */
 
-import type { ArchiveManifest, RestoredTopic } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
-import type { ChangedSetting, MissingRange } from '@robustmq/core/internal';
+import type { ArchiveManifest, MissingRange, RestoredTopic } from '@robustmq/core/internal/archive';
+import type { Config } from '@robustmq/core/internal/config';
+import type { ChangedSetting } from '@robustmq/core/internal/settings';
 import { roughSize } from '../../../cli/progress.ts';
 import { table } from '../../../cli/table.ts';
 import type { SavedEngines } from '../../engines/rows.ts';

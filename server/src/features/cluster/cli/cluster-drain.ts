@@ -1,5 +1,5 @@
-import type { DrainProgress, NodeInCluster } from '@robustmq/core';
 import { hasRole, RobustError, sleep, systemClock } from '@robustmq/core/internal/cli';
+import type { DrainProgress, NodeInCluster } from '@robustmq/core/internal/cluster';
 import { CLUSTER } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, JSON_FLAG, printResult } from '../../../cli/command.ts';

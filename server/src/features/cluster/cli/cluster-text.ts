@@ -1,7 +1,7 @@
 /** Formats cluster status for display. */
 
-import type { DrainProgress, ShardsOnNode, TopicSegments } from '@robustmq/core';
 import { formatUnit, hasRole, NODE_ROLES } from '@robustmq/core/internal/cli';
+import type { DrainProgress, ShardsOnNode, TopicSegments } from '@robustmq/core/internal/cluster';
 import { buildName } from '../../../build-name.ts';
 import { roughSize } from '../../../cli/progress.ts';
 import { rangesText, table } from '../../../cli/table.ts';

@@ -1,5 +1,5 @@
-import type { ClusterOperator } from '@robustmq/core';
 import { RobustError } from '@robustmq/core/internal/cli';
+import type { ClusterOperator } from '@robustmq/core/internal/cluster';
 import { CLUSTER } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';
 import { ADMIN_FLAG, type Command, JSON_FLAG, printResult } from '../../../cli/command.ts';

@@ -1,6 +1,6 @@
 /** The comparison that ends `cost --load`. */
 import { systemClock } from '@robustmq/core';
-import type { Config, ConfiguredEngine } from '@robustmq/core/config';
+import type { Config, ConfiguredEngine } from '@robustmq/core/internal/config';
 import type { Call } from '../../../cli/command.ts';
 import { configure } from '../../../cli/configure.ts';
 import { table } from '../../../cli/table.ts';

@@ -1,7 +1,9 @@
 import { systemClock } from '@robustmq/core';
-import { type Config, formatUnit, parseUnit } from '@robustmq/core/config';
-import { erasureDelayMs, resolveSettings } from '@robustmq/core/internal';
 import { missingUnit } from '@robustmq/core/internal/cli';
+import type { Config } from '@robustmq/core/internal/config';
+import { formatUnit, parseUnit } from '@robustmq/core/internal/runtime';
+import { resolveSettings } from '@robustmq/core/internal/settings';
+import { erasureDelayMs } from '@robustmq/core/internal/shard';
 import {
   ADMIN_FLAG,
   type Call,

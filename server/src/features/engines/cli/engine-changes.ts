@@ -1,5 +1,5 @@
-import type { JsonObject } from '@robustmq/core/config';
 import { RobustError } from '@robustmq/core/internal/cli';
+import type { JsonObject } from '@robustmq/core/internal/config';
 import { ADDED_ENGINES, DEFAULT_ENGINE } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, EXIT, type Flag, JSON_FLAG, printResult } from '../../../cli/command.ts';
@@ -109,10 +109,7 @@ async function settingsOf(command: Command, { flags }: Call): Promise<JsonObject
   if (flags.all('set').some((assignment) => !assignment.includes('=')))
     throw usage(command, '--set needs SETTING=VALUE', SET_EXAMPLE);
   // imported lazily, because these modules take long to load
-  const [{ Draft }, { applySet }] = await Promise.all([
-    import('@robustmq/core/config'),
-    import('@robustmq/core/internal/config'),
-  ]);
+  const { applySet, Draft } = await import('@robustmq/core/internal/config');
   const draft = new Draft();
   for (const assignment of flags.all('set')) applySet(draft, assignment);
   return draft.root;

@@ -1,5 +1,6 @@
-import { loadEngine } from '@robustmq/core/config';
-import { builtInUse, errorMessage } from '@robustmq/core/internal';
+import { loadEngine } from '@robustmq/core/internal/config';
+import { builtInUse } from '@robustmq/core/internal/engine';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { ENGINES } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';
 import { type Call, CONFIG_FLAGS, type Command, JSON_FLAG, printResult } from '../../../cli/command.ts';

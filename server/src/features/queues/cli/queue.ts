@@ -1,4 +1,4 @@
-import type { QueueSummary } from '@robustmq/broker-common';
+import type { QueueSummary } from '@robustmq/broker-common/internal/queue';
 import { formatUnit, missingUnit, parseUnit } from '@robustmq/core/internal/cli';
 import { BACKLOGS, QUEUES } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';

@@ -1,7 +1,11 @@
 import { extname } from 'node:path';
-import { COMPATIBILITIES, SCHEMA_TYPES, type SchemaReference } from '@robustmq/broker-common';
-import { REGISTRY_MODES } from '@robustmq/broker-common/internal';
-import { decodeText } from '@robustmq/core/config';
+import {
+  COMPATIBILITIES,
+  REGISTRY_MODES,
+  SCHEMA_TYPES,
+  type SchemaReference,
+} from '@robustmq/broker-common/internal/schemas';
+import { decodeText } from '@robustmq/core/internal/config';
 import { AdminClient } from '../../../cli/admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, EXIT, JSON_FLAG, printResult } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';

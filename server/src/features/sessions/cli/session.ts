@@ -1,5 +1,4 @@
-import type { SessionInfo } from '@robustmq/core';
-import type { SessionDetails } from '@robustmq/core/internal';
+import type { SessionDetails, SessionInfo } from '@robustmq/core';
 import { formatUnit } from '@robustmq/core/internal/cli';
 import { MAX_DELETED_SESSIONS, SESSIONS } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';

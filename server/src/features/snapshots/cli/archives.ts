@@ -1,8 +1,8 @@
-import { openArchive, RobustError } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
-import { errorMessage, manifestToRestore } from '@robustmq/core/internal';
-import { type ArchiveTier, CLOCK_SKEW_MS } from '@robustmq/core/internal/snapshot';
-import type { SnapshotManifest } from '@robustmq/core/snapshot';
+import { RobustError } from '@robustmq/core';
+import { manifestToRestore, openArchive } from '@robustmq/core/internal/archive';
+import type { Config } from '@robustmq/core/internal/config';
+import { errorMessage } from '@robustmq/core/internal/runtime';
+import { type ArchiveTier, CLOCK_SKEW_MS, type SnapshotManifest } from '@robustmq/core/internal/snapshot';
 import type { Call } from '../../../cli/command.ts';
 import { SYSTEM_DEPENDENCIES } from '../../../cli/system-dependencies.ts';
 import { manifestOf } from '../../../node/own-folder.ts';

@@ -1,26 +1,23 @@
-import {
-  type BlobStore,
-  type EngineInstance,
-  type RestoredShard,
-  RobustError,
-  StorageError,
-  systemClock,
-} from '@robustmq/core';
-import { type Config, dotted } from '@robustmq/core/config';
-import { clientPorts, instancesOf } from '@robustmq/core/internal';
+import { type BlobStore, RobustError, StorageError, systemClock } from '@robustmq/core';
+import type { RestoredShard } from '@robustmq/core/internal/archive';
+import { type Config, dotted } from '@robustmq/core/internal/config';
+import type { EngineInstance } from '@robustmq/core/internal/engine';
+import { clientPorts, instancesOf } from '@robustmq/core/internal/settings';
 import {
   allSnapshotsIn,
   around,
   type ChosenSnapshot,
   type Continuation,
   describingClusters,
+  folderOf,
+  foldersIn,
   newestSnapshot,
   readOnlyStore,
   type TableRestored,
+  type TopicRestored,
   timeOfName,
   type Unrestored,
 } from '@robustmq/core/internal/snapshot';
-import { folderOf, foldersIn, type TopicRestored } from '@robustmq/core/snapshot';
 import { type Call, type Command, printResult } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import { roughSize, withProgress } from '../../../cli/progress.ts';

@@ -1,22 +1,20 @@
 import { isIPv6 } from 'node:net';
 import { RobustError, systemClock } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
+import type { Config } from '@robustmq/core/internal/config';
 import {
   allSnapshotsIn,
   describingClusters,
-  isDamageRecorded,
-  surplusSnapshots,
-} from '@robustmq/core/internal/snapshot';
-import {
   folderOf,
   foldersIn,
+  isDamageRecorded,
   onlyFolder,
   pruneSnapshots,
   type SnapshotFolder,
   type SnapshotManifest,
   snapshotsIn,
+  surplusSnapshots,
   verifySnapshot,
-} from '@robustmq/core/snapshot';
+} from '@robustmq/core/internal/snapshot';
 import { SNAPSHOTS } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';
 import { UNASKED_YES_FLAG } from '../../../cli/ask.ts';

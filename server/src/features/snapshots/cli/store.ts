@@ -1,8 +1,7 @@
 import { resolve } from 'node:path';
 import { type BlobStore, RobustError } from '@robustmq/core';
-import type { Config } from '@robustmq/core/config';
-import { lastSnapshot } from '@robustmq/core/internal/snapshot';
-import { folderOf, foldersIn, type SnapshotFolder } from '@robustmq/core/snapshot';
+import type { Config } from '@robustmq/core/internal/config';
+import { folderOf, foldersIn, lastSnapshot, type SnapshotFolder } from '@robustmq/core/internal/snapshot';
 import { type Call, CONFIG_FLAGS, type Flag, JSON_FLAG } from '../../../cli/command.ts';
 import { configure } from '../../../cli/configure.ts';
 import { keepAlive } from '../../../cli/keep-alive.ts';

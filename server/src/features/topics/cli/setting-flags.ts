@@ -1,7 +1,7 @@
 /** Topic settings on the command line: their flags, and the text form of their values. */
 import type { ArchiveTier } from '@robustmq/core';
-import type { Json } from '@robustmq/core/config';
 import { didYouMean, formatUnit, missingUnit, parseUnit } from '@robustmq/core/internal/cli';
+import type { Json } from '@robustmq/core/internal/config';
 import type { Call, Command } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import { mirrorView } from '../../mirror/cli/topic-view.ts';

@@ -1,5 +1,5 @@
-import type { Json } from '@robustmq/core/config';
 import { formatUnit, RobustError } from '@robustmq/core/internal/cli';
+import type { Json } from '@robustmq/core/internal/config';
 import { AdminClient } from '../../../cli/admin-client.ts';
 import type { Call } from '../../../cli/command.ts';
 import { printable, table } from '../../../cli/table.ts';

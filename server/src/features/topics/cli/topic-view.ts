@@ -1,4 +1,4 @@
-import type { Json } from '@robustmq/core/config';
+import type { Json } from '@robustmq/core/internal/config';
 import type { Call, Flag } from '../../../cli/command.ts';
 
 /** The `value` TIME, SIZE, N or JSON determines how the flag is parsed. Other values are text. */

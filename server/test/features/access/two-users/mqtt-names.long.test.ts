@@ -1,6 +1,6 @@
 /** Which topics have an MQTT name, and which rules, bridges and permissions reach them. */
 import { once } from 'node:events';
-import { RuleBook } from '@robustmq/broker-common';
+import { RuleBook } from '@robustmq/broker-common/internal/access';
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import mqtt from 'mqtt';

@@ -1,6 +1,6 @@
 /** Two users with disjoint rights run random operations in all protocols on the same few names. */
 import { silentLogger } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom } from '@robustmq/core/internal/testing';
 import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
 import { connectHttp } from '../../../../../test/clients/access/http-client.ts';

@@ -1,5 +1,5 @@
 /** Which topics belong to a work queue, and which follow their configuration. */
-import { holdOn } from '@robustmq/core/internal';
+import { getTopicHold } from '@robustmq/core/internal/settings';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { channelOn, drainQueue, http, PASSWORD, POLL_OPTIONS, send } from '../../../protocols/amqp/clients.ts';
@@ -84,7 +84,7 @@ test('deleting a queue deletes no retained message', () =>
     await asReleased(node, 'door');
     await device.publishAsync('door', 'open', { qos: 1, retain: true });
     await channel.deleteQueue('door');
-    await expect.poll(() => holdOn(node.storage.topic('door') ?? {})).toBeUndefined();
+    await expect.poll(() => getTopicHold(node.storage.topic('door') ?? {})).toBeUndefined();
     await device.subscribeAsync('door');
     await expect.poll(() => device.got, { timeout: 5000 }).toEqual(['open']);
     expect(await channel.assertQueue('door')).toMatchObject({ messageCount: 0 });

@@ -1,5 +1,5 @@
 /** What Meta stores about a mirror. It is apart from the topic's overrides, so no request can set or remove it. */
-import type { BegunTransaction } from '../../batch/transactions/aborted.ts';
+import type { BegunTransaction } from '../batch/transactions/aborted.ts';
 
 /** What a mirrored topic follows. */
 export interface MirrorOrigin {
