@@ -3,6 +3,7 @@
  * It accesses topics and shards through {@link StorageAdapter} and never imports an engine. The files in `broker/`
  * describe the optional parts.
  */
+
 import type { StorageAdapter } from './adapter.ts';
 import type { AccessControl, Authenticator, Authorizer } from './broker/access.ts';
 import type { ConnectedClients } from './broker/clients.ts';
@@ -16,6 +17,7 @@ import type { SchemaCheck } from './broker/schema-check.ts';
 import type { Meta } from './meta/port.ts';
 import type { JsonSchema } from './runtime/json-schema.ts';
 import type { MemoryShare } from './runtime/memory.ts';
+import type { Problem } from './runtime/problem.ts';
 import type { Clock, Logger, Metrics, Random } from './runtime/world.ts';
 
 export type { Authorizer, Operation, Principal, Resource } from './broker/access.ts';
@@ -106,11 +108,7 @@ export interface Broker {
   statusWarnings?(): readonly BrokerWarning[];
 }
 
-export interface BrokerWarning {
-  readonly code: string;
-  readonly where: string;
-  readonly detail: string;
-}
+export type BrokerWarning = Problem;
 
 export interface Listener {
   /** `mqtt`, `kafka`, `mqtt-tls`, ... */

@@ -7,5 +7,4 @@ export type {
   TableProgress,
   TableSummary,
   Tables,
-  TableWarning,
 } from './tables.ts';

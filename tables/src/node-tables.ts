@@ -1,6 +1,6 @@
 import { tableSubjectOf } from '@robustmq/broker-common/internal/schemas';
 import { isStorageError, type Meta, type Metrics, type Nodes } from '@robustmq/core';
-import { registerPools, servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
+import { type Problem, registerPools, servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
 import { Holds, NO_TABLE, TABLE_CHUNKS_AT_ONCE, TABLE_HOLD, tableSettingsOf } from '@robustmq/core/internal/settings';
 import { accountOf, rowsNotInLog, withRestMissed } from './accounting.ts';
 import { type LogEnds, lagsOf, readLogEnds, totalLag } from './backlog.ts';
@@ -19,15 +19,7 @@ import type { TableStore } from './store.ts';
 import { KEPT_METADATA } from './superseded.ts';
 import { keyOf, type TableHead, type TableRow } from './table-row.ts';
 import { type StoredTable, TableRows } from './table-rows.ts';
-import type {
-  LoadedTable,
-  StopPlan,
-  TableDescription,
-  TableProgress,
-  TableSummary,
-  Tables,
-  TableWarning,
-} from './tables.ts';
+import type { LoadedTable, StopPlan, TableDescription, TableProgress, TableSummary, Tables } from './tables.ts';
 import { TopicFence } from './topic-fence.ts';
 import { sourceOf, Writers } from './writers.ts';
 
@@ -145,7 +137,7 @@ export class NodeTables implements Tables {
     );
   }
 
-  warnings(): TableWarning[] {
+  warnings(): Problem[] {
     return this.#writers.warnings();
   }
 

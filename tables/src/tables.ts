@@ -1,5 +1,7 @@
 /** What the server calls. Every node gives the same answers, because they come from Meta. */
 
+import type { Problem } from '@robustmq/core/internal/runtime';
+
 export interface Tables {
   /** In order of topic name, from this node's copy of the rows. With `topic`, only the tables of that name. */
   list(topic?: string): readonly TableSummary[];
@@ -12,7 +14,7 @@ export interface Tables {
   /** Deletes a table and its files, in the background. If its topic still has the setting, a new table begins. */
   drop(tableId: string): Promise<void>;
   /** The tables that this node fails to write or that are behind. Cheap enough for every status request. */
-  warnings(): readonly TableWarning[];
+  warnings(): readonly Problem[];
   /** The tables that this node writes, for metrics. */
   progress(): readonly TableProgress[];
   /** Copies the last records before the node stops. Their topics then refuse appends on this node. */
@@ -97,13 +99,6 @@ export interface LoadedTable {
   readonly metadataLocation: string;
   readonly metadata: Readonly<Record<string, unknown>>;
   readonly readerConfig: Readonly<Record<string, string>>;
-}
-
-export interface TableWarning {
-  readonly code: string;
-  /** The topic's name. */
-  readonly where: string;
-  readonly detail: string;
 }
 
 export interface TableProgress {

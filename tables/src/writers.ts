@@ -1,12 +1,12 @@
 import { followTopics } from '@robustmq/broker-common/internal/topics';
 import type { StorageAdapter, TopicEvent } from '@robustmq/core';
 import { hasRole } from '@robustmq/core/internal/broker';
-import { Loop, Pace } from '@robustmq/core/internal/runtime';
+import { Loop, Pace, type Problem } from '@robustmq/core/internal/runtime';
 import { tableSettingsOf } from '@robustmq/core/internal/settings';
 import type { TableContext } from './context.ts';
 import { keyOf, type TableHead } from './table-row.ts';
 import { type TableSource, TableWriter } from './table-writer.ts';
-import type { TableProgress, TableWarning } from './tables.ts';
+import type { TableProgress } from './tables.ts';
 
 export type TableKey = Pick<TableHead, 'topicId' | 'store'>;
 
@@ -45,8 +45,8 @@ export class Writers {
     });
   }
 
-  warnings(): TableWarning[] {
-    const warnings: TableWarning[] = [];
+  warnings(): Problem[] {
+    const warnings: Problem[] = [];
     for (const table of this.#writers.values()) {
       if (warnings.length === MAX_WARNINGS) break;
       const source = sourceOf(this.#context.storage, table);
@@ -80,7 +80,7 @@ export class Writers {
     await Promise.all([this.#following, ...[...this.#writers.values()].map(({ writer }) => writer.settled())]);
   }
 
-  #keptWarnings(table: TableKey, { misleadingSince = Infinity, problem }: TableWriter): TableWarning[] {
+  #keptWarnings(table: TableKey, { misleadingSince = Infinity, problem }: TableWriter): Problem[] {
     const head = this.#context.rows.head(keyOf(table));
     if (head === undefined || this.#context.clock.monotonic() - misleadingSince < WARN_MISLEADING_MS) return [];
     const cause = problem ?? 'the store has not accepted the change';

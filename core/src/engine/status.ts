@@ -1,5 +1,6 @@
 import type { EngineHealth } from '../engine.ts';
 import type { StorageError } from '../runtime/errors.ts';
+import type { Problem } from '../runtime/problem.ts';
 
 /** For `/readyz` and `status`. */
 export interface StorageStatus {
@@ -9,16 +10,12 @@ export interface StorageStatus {
   /** Issues that need attention, although every topic is served. */
   readonly warnings?: readonly StorageProblem[];
   /** Further warnings, whose codes are not a fixed list. */
-  readonly notices?: readonly Notice[];
+  readonly notices?: readonly Problem[];
   readonly engines: readonly { readonly instance: string; readonly use: string; readonly health: EngineHealth }[];
   readonly loops: readonly { readonly name: string; readonly lastProgressMs: number; readonly healthy: boolean }[];
 }
 
-export interface Notice extends Omit<StorageProblem, 'code'> {
-  readonly code: string;
-}
-
-export interface StorageProblem {
+export interface StorageProblem extends Problem {
   readonly code:
     | StorageError['code']
     | 'ENGINE_UNHEALTHY'
@@ -36,6 +33,4 @@ export interface StorageProblem {
     | 'TOO_FEW_MACHINES'
     | 'TOO_MANY_NODES'
     | 'TOO_MANY_SHARDS';
-  readonly where: string;
-  readonly detail: string;
 }

@@ -30,6 +30,7 @@ export { type LRUCache, lruCache } from '../runtime/lru-cache.ts';
 export { MemoryShare } from '../runtime/memory.ts';
 export { type MemoryPool, openShare, registerPools } from '../runtime/memory-pools.ts';
 export { decodeNodeMessage, encodeNodeMessage, type NodeMessage } from '../runtime/node-message.ts';
+export type { Problem } from '../runtime/problem.ts';
 export { packError, type SerializedError, unpackError } from '../runtime/serialized-error.ts';
 export { SharedServices, servicesOf } from '../runtime/shared-services.ts';
 export { splitBySize } from '../runtime/split-by-size.ts';

@@ -3,9 +3,10 @@
 import { Moves } from '../archive/moves/moves.ts';
 import { isUnhealthy } from '../engine/health.ts';
 import type { EngineInstance } from '../engine/instance.ts';
-import type { Notice, StorageProblem, StorageStatus } from '../engine/status.ts';
+import type { StorageProblem, StorageStatus } from '../engine/status.ts';
 import type { Loop } from '../runtime/async/loop.ts';
 import { messageWithHint, type StorageError } from '../runtime/errors.ts';
+import type { Problem } from '../runtime/problem.ts';
 import { instancesOf } from '../settings/tiers.ts';
 import type { ShardLog } from '../shard/log.ts';
 import { exceededLimitWarnings } from '../topics/batch-limits.ts';
@@ -67,7 +68,7 @@ export function storageStatus(parts: StatusParts): StorageStatus {
         where: instance,
         detail: health.detail,
       });
-  const notices: Notice[] = [];
+  const notices: Problem[] = [];
   for (const { instance, health } of engines)
     for (const detail of health.warnings ?? []) notices.push({ code: 'STORE_AT_RISK', where: instance, detail });
   const loops = parts.loops.map((loop) => ({

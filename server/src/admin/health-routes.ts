@@ -1,6 +1,7 @@
+import type { Problem } from '@robustmq/core/internal/runtime';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { measureMemory } from '../memory/memory-account.ts';
-import { type NodeStatus, type Problem, problemText } from '../node/readiness.ts';
+import { type NodeStatus, problemText } from '../node/readiness.ts';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { visibleReport } from './hidden-topics.ts';

@@ -1,7 +1,6 @@
 import type { Clock, Logger, Timer } from '@robustmq/core';
-import { DeletionClock, trustedTime } from '@robustmq/core/internal/runtime';
+import { DeletionClock, type Problem, trustedTime } from '@robustmq/core/internal/runtime';
 import { readClockMark, writeClockMark } from './clock-mark.ts';
-import type { Problem } from './readiness.ts';
 
 /**
  * How often the clock mark (the time when the data directory was last in use) is written, and so how stale it can be

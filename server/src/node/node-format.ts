@@ -15,10 +15,9 @@ import {
   refuseHigherFormat,
 } from '@robustmq/core/internal/cluster';
 import { type FollowedRow, FollowedRows, rowsOf } from '@robustmq/core/internal/meta';
-import { Loop } from '@robustmq/core/internal/runtime';
+import { Loop, type Problem } from '@robustmq/core/internal/runtime';
 import type { DataDirectory } from './data-directory.ts';
 import type { FormatStatus } from './format-status.ts';
-import type { Problem } from './readiness.ts';
 
 /** Rounds are started by changes in Meta. This one repeats what has failed. */
 const RETRY_MS = 2000;

@@ -10,6 +10,7 @@ import {
 } from '@robustmq/core';
 import { NODE_ROLES, traitsOf } from '@robustmq/core/internal/broker';
 import type { Config } from '@robustmq/core/internal/config';
+import type { Problem } from '@robustmq/core/internal/runtime';
 import type { ClientPort } from '@robustmq/core/internal/settings';
 import type { Bootstrap, MetaMember } from '@robustmq/meta';
 import type { FastifyInstance } from 'fastify';
@@ -28,7 +29,7 @@ import { HiddenSecrets } from './hidden-secrets.ts';
 import type { NodeEngines } from './node-engines.ts';
 import { NodeFormat } from './node-format.ts';
 import type { ClusterLinks } from './node-links.ts';
-import { type NodeStatus, type Problem, Readiness } from './readiness.ts';
+import { type NodeStatus, Readiness } from './readiness.ts';
 import { Shutdown } from './shutdown.ts';
 import { StartSteps } from './start-steps.ts';
 import { firstPasswordText } from './start-up-message.ts';

@@ -1,6 +1,7 @@
 import type { EngineHealth, Listener } from '@robustmq/core';
 import { isUnhealthy } from '@robustmq/core/internal/cli';
 import type { StorageStatus } from '@robustmq/core/internal/engine';
+import type { Problem } from '@robustmq/core/internal/runtime';
 import type { InternalStorage } from '@robustmq/core/internal/storage';
 import type { LevelMeta } from '@robustmq/meta';
 import type { MemoryStatus } from '../memory/memory-account.ts';
@@ -43,12 +44,6 @@ export interface BackupStatus {
   /** Deleted records that stores keep for scheduled snapshots, if any. */
   readonly keptBytes?: number;
   /** The answer in words. It names no topic and no error of a store. */
-  readonly detail: string;
-}
-
-export interface Problem {
-  readonly code: string;
-  readonly where: string;
   readonly detail: string;
 }
 

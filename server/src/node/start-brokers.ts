@@ -7,6 +7,7 @@ import { reserveTopics } from '@robustmq/broker-common/internal/topics';
 import type { MqttSettings } from '@robustmq/broker-mqtt';
 import { type Config, failOn } from '@robustmq/core/internal/config';
 import { scopedMeta } from '@robustmq/core/internal/engine';
+import type { Problem } from '@robustmq/core/internal/runtime';
 import { exposedPorts } from '@robustmq/core/internal/settings';
 import type { InternalStorage } from '@robustmq/core/internal/storage';
 import { reportingAuthorizer } from '../features/access/reporting-authorizer.ts';
@@ -17,7 +18,7 @@ import { serveQuorum } from './meta-quorum.ts';
 import type { NodeParts } from './node-parts.ts';
 import { openBroker } from './open-broker.ts';
 import { plugInPorts } from './port-issues.ts';
-import { type Problem, problemText } from './readiness.ts';
+import { problemText } from './readiness.ts';
 import type { LocalParts } from './start-local.ts';
 
 const MAX_QUEUE_WARNINGS = 20;

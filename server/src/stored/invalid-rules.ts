@@ -1,7 +1,7 @@
 import type { Access, Rule } from '@robustmq/broker-common/internal/access';
 import type { Logger } from '@robustmq/core';
+import type { Problem } from '@robustmq/core/internal/runtime';
 import { ruleProblem } from '../features/access/rule-problem.ts';
-import type { Problem } from '../node/readiness.ts';
 
 /**
  * Logs each stored rule that can never match, which earlier releases accepted.

@@ -3,8 +3,7 @@ import { dirname } from 'node:path';
 import type { AuditEvent } from '@robustmq/broker-common/internal/access';
 import { LogLimit } from '@robustmq/broker-common/internal/net';
 import { type Clock, type Logger, nodeFileSystem } from '@robustmq/core';
-import { settlesWithin, sleep } from '@robustmq/core/internal/runtime';
-import type { Problem } from '../../node/readiness.ts';
+import { type Problem, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import { whyFailed } from './why-failed.ts';
 
 const RETRY_MS = 1000;

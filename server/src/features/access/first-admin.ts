@@ -7,9 +7,8 @@ import {
 } from '@robustmq/broker-common/internal/access';
 import { RobustError } from '@robustmq/core';
 import { type Config, type ConfigIssue, unexpandedAdminPasswords } from '@robustmq/core/internal/config';
-import { servicesOf } from '@robustmq/core/internal/runtime';
+import { type Problem, servicesOf } from '@robustmq/core/internal/runtime';
 import { issueAt } from '../../node/issue-at.ts';
-import type { Problem } from '../../node/readiness.ts';
 import { MONITOR_USER } from './monitor-user.ts';
 
 /**

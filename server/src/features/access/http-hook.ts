@@ -3,9 +3,8 @@ import { unescape as decode } from 'node:querystring';
 import type { ExternalAuthenticator } from '@robustmq/broker-common/internal/access';
 import { type Clock, type Logger, type Login, type Principal, RobustError, type Role } from '@robustmq/core';
 import { ROLES } from '@robustmq/core/internal/broker';
-import { lruCache } from '@robustmq/core/internal/runtime';
+import { lruCache, type Problem } from '@robustmq/core/internal/runtime';
 import type { HookValues } from '@robustmq/core/internal/settings';
-import type { Problem } from '../../node/readiness.ts';
 import type { AdminBypass } from './admin-bypass.ts';
 import { whyFailed } from './why-failed.ts';
 

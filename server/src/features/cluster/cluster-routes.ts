@@ -1,5 +1,6 @@
 import { RobustError, StorageError } from '@robustmq/core';
 import type { ClusterOperator, ClusterStatus } from '@robustmq/core/internal/cluster';
+import type { Problem } from '@robustmq/core/internal/runtime';
 import type { MemberStatus } from '@robustmq/meta';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
@@ -13,7 +14,6 @@ import { SharedResult } from '../../admin/shared-result.ts';
 import type { FormatStatus } from '../../node/format-status.ts';
 import { NodeFormat } from '../../node/node-format.ts';
 import type { NodeFeature } from '../../node/node-parts.ts';
-import type { Problem } from '../../node/readiness.ts';
 import { findTopic } from '../topics/topic-routes.ts';
 import { type ClusterSummary, clusterSummary } from './cluster-summary.ts';
 import { addMetaMetrics } from './metrics.ts';

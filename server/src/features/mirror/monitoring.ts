@@ -1,7 +1,8 @@
 /** Metrics and warnings. Each node reports the shards that it owns, and its own connections to the sources. */
+
 import type { MirroredTopicStatus } from '@robustmq/broker-kafka/internal/mirror';
+import type { Problem } from '@robustmq/core/internal/runtime';
 import type { PrometheusMetrics, Sample } from '../../metrics/prometheus.ts';
-import type { Problem } from '../../node/readiness.ts';
 import type { MirrorJson, SourceJson } from './mirror-json.ts';
 
 /** The topics that get their own series. The rest share one series with empty labels. */

@@ -1,7 +1,9 @@
 /** Answers "what would I lose if every disk died now?" for the status, the metrics and the dashboard. */
+
 import type { Config } from '@robustmq/core/internal/config';
+import type { Problem } from '@robustmq/core/internal/runtime';
 import type { ScheduleRow } from '@robustmq/core/internal/snapshot';
-import type { BackupStatus, Problem } from '../../node/readiness.ts';
+import type { BackupStatus } from '../../node/readiness.ts';
 import { pluralize } from '../cost/format.ts';
 
 /** Covers a failover of the schedule. */

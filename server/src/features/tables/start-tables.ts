@@ -3,7 +3,7 @@ import type { Schemas } from '@robustmq/broker-common/internal/schemas';
 import { followTopics } from '@robustmq/broker-common/internal/topics';
 import { describeError, StorageError } from '@robustmq/core';
 import { StoreLeases } from '@robustmq/core/internal/engine';
-import { Backoff, errorMessage, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
+import { Backoff, errorMessage, type Problem, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import { TABLE_HOLD, TABLE_ROWS, TABLES_DEFAULTS, tableSettingsOf } from '@robustmq/core/internal/settings';
 import type { InternalStorage } from '@robustmq/core/internal/storage';
 import type { TableStores, Tables } from '@robustmq/tables';
@@ -11,7 +11,6 @@ import { TABLES } from '../../memory/pool-settings.ts';
 import type { CommonContext } from '../../node/feature-steps.ts';
 import type { NodeEngines } from '../../node/node-engines.ts';
 import type { NodeParts } from '../../node/node-parts.ts';
-import type { Problem } from '../../node/readiness.ts';
 import { TableService } from './table-lookup.ts';
 
 export interface TableParts {
