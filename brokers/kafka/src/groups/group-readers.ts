@@ -1,6 +1,7 @@
 /** Tells AMQP work queues what consumer groups have yet to read. Retention does not wait for groups, as in Kafka. */
-import { RobustError, type StorageAdapter } from '@robustmq/core';
+import type { StorageAdapter } from '@robustmq/core';
 import type { Claim, ReaderKind } from '@robustmq/core/internal/shard';
+import { listedPositions } from '../stored/listed-positions.ts';
 import type { GroupCoordinator, ListCommand, ListedGroup } from './commands.ts';
 
 export function groupReaders(groups: GroupCoordinator, storage: StorageAdapter): ReaderKind {
@@ -13,10 +14,9 @@ export function groupReaders(groups: GroupCoordinator, storage: StorageAdapter):
       const lists = Array.from({ length: storage.topic('__groups')?.shards ?? 0 }, (_, shard) =>
         groups.requestOwner<ListCommand, readonly ListedGroup[]>({ shard }, command),
       );
-      return (await Promise.all(lists)).flat().flatMap(({ group, positions }): Claim[] => {
-        if (positions === undefined)
-          throw new RobustError('NOT_SUPPORTED', `the coordinator of the group ${group} runs an older release`);
-        return positions.map((position) => ({ ...position, reader: `Kafka group ${JSON.stringify(group)}` }));
+      return (await Promise.all(lists)).flat().flatMap((listed): Claim[] => {
+        const reader = `Kafka group ${JSON.stringify(listed.group)}`;
+        return listedPositions(listed).map((position) => ({ ...position, reader }));
       });
     },
   };

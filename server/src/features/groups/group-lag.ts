@@ -5,6 +5,7 @@ import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import { withoutExpired } from '@robustmq/core/internal/shard';
 import type { AdminContext } from '../../admin/context.ts';
 import type { NodeReports } from '../../admin/node-reports.ts';
+import { ENDS_QUESTION } from '../../stored/ends-question.ts';
 
 type ShardEnds = Record<string, ShardOffsets | undefined>;
 
@@ -49,7 +50,7 @@ export class LagReader {
     const pace = new Pace(this.#clock, TIME_SLICE_MS);
     let others: ShardEnds[] | undefined;
     for await (const { group, positions } of this.#groups.committed()) {
-      others ??= (await this.#reports.others(ownEnds, 'offsets')).answers.map(({ answer }) => answer);
+      others ??= (await this.#reports.others(ownEnds, ENDS_QUESTION)).answers.map(({ answer }) => answer);
       const topics = new Map<string, Lag>();
       for (const position of positions) {
         topics.set(position.topic, addLag(topics.get(position.topic) ?? NO_LAG, this.#lag(position, others)));
@@ -110,11 +111,8 @@ export function addLag(one: Lag, other: Lag): Lag {
   return { records: one.records + other.records, unknownShards: one.unknownShards + other.unknownShards };
 }
 
-/**
- * Offsets of the shards in memory, by `topic id/shard`.
- * @param _request without it, a node of the last release returns only end offsets
- */
-export async function ownEnds(context: AdminContext, _request: 'offsets'): Promise<ShardEnds> {
+/** Offsets of the shards in memory, by `topic id/shard`. */
+export async function ownEnds(context: AdminContext): Promise<ShardEnds> {
   const storage = context.storage();
   const pace = new Pace(context.clock);
   const ends: ShardEnds = {};
