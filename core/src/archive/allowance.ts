@@ -1,3 +1,4 @@
+import { RateLimiter } from '../runtime/async/rate-limiter.ts';
 import { settlesWithin } from '../runtime/async/timeout.ts';
 import type { Clock } from '../runtime/world.ts';
 
@@ -6,21 +7,23 @@ const MAX_WAIT_MS = 2000;
 
 /** Limits the uploads and delays that bulk changes cause. The allowance of one interval may be used at once. */
 export class Allowance {
-  /** When there is some left, in monotonic ms. */
-  availableAt: number = Number.NEGATIVE_INFINITY;
   /** Set while the store does not answer in time, so that an outage delays only one call. */
   isLate = false;
   readonly #clock: Clock;
-  readonly #intervalMs: number;
+  readonly #limiter: RateLimiter;
 
   constructor(clock: Clock, intervalMs: number) {
     this.#clock = clock;
-    this.#intervalMs = intervalMs;
+    this.#limiter = new RateLimiter(clock, { rate: PER_INTERVAL, intervalMs });
+  }
+
+  /** When there is some left, in monotonic ms. */
+  get availableAt(): number {
+    return this.#limiter.paidAt;
   }
 
   spend(count: number): void {
-    const from = Math.max(this.availableAt, this.#clock.monotonic() - this.#intervalMs);
-    this.availableAt = from + (count * this.#intervalMs) / PER_INTERVAL;
+    this.#limiter.take(count);
   }
 
   /** If there is some left, starts `work` and waits briefly. */

@@ -7,6 +7,7 @@ export { KeyedLock } from '../runtime/async/keyed-lock.ts';
 export { LinkedQueue } from '../runtime/async/linked-queue.ts';
 export { Loop } from '../runtime/async/loop.ts';
 export { Pace } from '../runtime/async/pace.ts';
+export { RateLimiter } from '../runtime/async/rate-limiter.ts';
 export { RecentCheck } from '../runtime/async/recent-check.ts';
 export { renewing } from '../runtime/async/renewing.ts';
 export { Semaphore } from '../runtime/async/semaphore.ts';

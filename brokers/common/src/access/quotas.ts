@@ -1,5 +1,5 @@
 import type { Clock, Quota, QuotaMeter, QuotaUse } from '@robustmq/core';
-import { lruCache } from '@robustmq/core/internal/runtime';
+import { lruCache, RateLimiter } from '@robustmq/core/internal/runtime';
 
 /** Matches each user or client that has no quota of its own. */
 const WILDCARD = '*';
@@ -21,7 +21,7 @@ export class QuotaTracker {
   readonly #clock: Clock;
   #quotas: ReadonlyMap<string, Quota> = new Map();
   /** Token buckets by quota and client, oldest first. */
-  readonly #buckets = lruCache<string, TokenBucket>(MAX_BUCKETS);
+  readonly #buckets = lruCache<string, QuotaBucket>(MAX_BUCKETS);
   #version = 0;
 
   constructor(clock: Clock) {
@@ -36,7 +36,7 @@ export class QuotaTracker {
 
   meter(metered: QuotaIdentity): QuotaMeter {
     let version = -1;
-    let bucket: TokenBucket | undefined;
+    let bucket: QuotaBucket | undefined;
     return {
       take: (use) => {
         if (this.#quotas.size === 0) return 0;
@@ -49,14 +49,14 @@ export class QuotaTracker {
     };
   }
 
-  #bucketOf({ user, clientId, protocol }: QuotaIdentity): TokenBucket | undefined {
+  #bucketOf({ user, clientId, protocol }: QuotaIdentity): QuotaBucket | undefined {
     const quota = this.#find({ user, clientId, protocol });
     if (quota === undefined) return undefined;
     const scope = [quota.user && user, quota.clientId && clientId].map((part) => part ?? '');
     const key = `${quotaKey(quota)}\n${scope.join('\n')}`;
     let bucket = this.#buckets.get(key);
     if (bucket === undefined) {
-      bucket = new TokenBucket(quota, this.#clock.monotonic());
+      bucket = new QuotaBucket(quota, this.#clock);
       this.#buckets.set(key, bucket);
     }
     return bucket;
@@ -85,30 +85,23 @@ export function quotaKey({
   return JSON.stringify([user, clientId, protocol]);
 }
 
-/** A token bucket that holds one second of quota and refills in one second. */
-class TokenBucket {
-  readonly #limits: Quota;
-  readonly #tokens: { [L in (typeof LIMITS)[number]]: number };
-  #updatedAt: number;
+/** Each limit of a quota allows a burst of one second's worth. */
+class QuotaBucket {
+  readonly #limiters: { [Name in (typeof LIMITS)[number]]?: RateLimiter } = {};
 
-  constructor(limits: Quota, now: number) {
-    this.#limits = limits;
-    const { bytesIn = 0, bytesOut = 0, messagesIn = 0, messagesOut = 0 } = limits;
-    this.#tokens = { bytesIn, bytesOut, messagesIn, messagesOut };
-    this.#updatedAt = now;
+  constructor(quota: Quota, clock: Clock) {
+    for (const name of LIMITS) {
+      const rate = quota[name];
+      if (rate !== undefined) this.#limiters[name] = new RateLimiter(clock, { rate });
+    }
   }
 
   /** Charges the usage to the bucket. @returns how long to throttle the client, in ms */
   take(use: QuotaUse, now: number): number {
-    const seconds = (now - this.#updatedAt) / 1000;
-    this.#updatedAt = now;
     let waitMs = 0;
     for (const name of LIMITS) {
-      const rate = this.#limits[name];
-      if (rate === undefined) continue;
-      const left = Math.min(rate, this.#tokens[name] + rate * seconds) - (use[name] ?? 0);
-      this.#tokens[name] = left;
-      if (left < 0 && use[name] !== undefined) waitMs = Math.max(waitMs, (-left / rate) * 1000);
+      const count = use[name];
+      if (count !== undefined) waitMs = Math.max(waitMs, this.#limiters[name]?.take(count, now) ?? 0);
     }
     return Math.min(Math.ceil(waitMs), MAX_WAIT_MS);
   }

@@ -1,4 +1,5 @@
 import type { Clock, Counter, Metrics } from '@robustmq/core';
+import { RateLimiter } from '@robustmq/core/internal/runtime';
 import type { ListenerSettings } from './listener-settings.ts';
 
 /** Limits a listener's open connections and its new connections per second. */
@@ -6,11 +7,8 @@ export class ConnectionLimiter {
   readonly failed: Counter;
   readonly refused: Counter;
   readonly #max: number;
-  readonly #perSecond: number;
-  readonly #clock: Clock;
+  readonly #newConnections: RateLimiter | undefined;
   #open = 0;
-  #windowStart = Number.NEGATIVE_INFINITY;
-  #countInWindow = 0;
 
   constructor(
     settings: ListenerSettings,
@@ -18,8 +16,8 @@ export class ConnectionLimiter {
     listener: string,
   ) {
     this.#max = settings.maxConnections ?? Number.POSITIVE_INFINITY;
-    this.#perSecond = settings.maxConnectionsPerSecond ?? Number.POSITIVE_INFINITY;
-    this.#clock = clock;
+    const rate = settings.maxConnectionsPerSecond;
+    this.#newConnections = rate === undefined ? undefined : new RateLimiter(clock, { rate });
     const labels = { listener };
     metrics.gauge('robust_listener_connections', 'Open connections, by listener', () => this.#open, labels);
     this.refused = metrics.counter(
@@ -36,16 +34,12 @@ export class ConnectionLimiter {
 
   /** Counts the connection as open until it emits `close`. The caller must close a connection that is refused. */
   admit(connection: { once(event: 'close', listener: () => void): unknown }): boolean {
-    const now = this.#clock.monotonic();
-    if (now - this.#windowStart >= 1000) {
-      this.#windowStart = now;
-      this.#countInWindow = 0;
-    }
-    if (this.#open >= this.#max || this.#countInWindow >= this.#perSecond) {
+    const isTooFast = this.#newConnections !== undefined && this.#newConnections.available() < 1;
+    if (this.#open >= this.#max || isTooFast) {
       this.refused.value++;
       return false;
     }
-    this.#countInWindow++;
+    this.#newConnections?.take(1);
     this.#open++;
     connection.once('close', () => this.#open--);
     return true;

@@ -1,5 +1,5 @@
 import { type Clock, StorageError } from '@robustmq/core';
-import { sleep } from '@robustmq/core/internal/runtime';
+import { RateLimiter, sleep } from '@robustmq/core/internal/runtime';
 import type { ByteThrottle } from '../replica/replica.ts';
 
 /** How long appends count as slow after a slow one was observed. */
@@ -18,16 +18,15 @@ export interface ThrottleOptions {
 export function throttle(options: ThrottleOptions): ByteThrottle {
   const { clock, signal, bytesPerSecond, slowAppendMs, synced } = options;
   let slowAt = Number.NEGATIVE_INFINITY;
-  /** When the bytes of all callers so far have been paid for. */
-  let freeAt = Number.NEGATIVE_INFINITY;
+  const limiter = new RateLimiter(clock, { rate: bytesPerSecond, burst: 0 });
   return async (bytes) => {
     // measured here, so that the append path has no measurement overhead
     const began = clock.monotonic();
     await synced();
     const now = clock.monotonic();
     if (now - began > slowAppendMs) slowAt = now;
-    const rate = now - slowAt < SLOW_FOR_MS ? bytesPerSecond / 2 : bytesPerSecond;
-    freeAt = Math.max(freeAt, began) + (bytes / rate) * 1000;
+    const cost = now - slowAt < SLOW_FOR_MS ? 2 * bytes : bytes;
+    const freeAt = began + limiter.take(cost, began);
     await sleep(options, Math.max(0, freeAt - now));
     if (signal.aborted) throw new StorageError('CLOSED', 'The engine is closed');
   };

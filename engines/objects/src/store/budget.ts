@@ -1,4 +1,5 @@
 import { type Clock, StorageError, type Timer } from '@robustmq/core';
+import { RateLimiter } from '@robustmq/core/internal/runtime';
 import { PROBE_REQUESTS } from './probe.ts';
 import type { Priority } from './retrying-options.ts';
 
@@ -32,39 +33,39 @@ const PRIORITIES: readonly Priority[] = ['hot', 'cold', 'upkeep'];
  * data, then housekeeping.
  */
 export class RequestBudget {
-  readonly #buckets: Readonly<Record<RequestKind, TokenBucket | undefined>>;
+  readonly #queues: Readonly<Record<RequestKind, RequestQueue | undefined>>;
 
   constructor(settings: BudgetSettings, clock: Clock) {
-    const bucket = (perHour: number | undefined, atStart: number) =>
-      perHour === undefined ? undefined : new TokenBucket(perHour, atStart, clock);
-    this.#buckets = {
-      put: bucket(settings.putsPerHour, START_REQUESTS.put),
-      get: bucket(settings.getsPerHour, START_REQUESTS.get),
+    const queue = (perHour: number | undefined, atStart: number) =>
+      perHour === undefined ? undefined : new RequestQueue(perHour, atStart, clock);
+    this.#queues = {
+      put: queue(settings.putsPerHour, START_REQUESTS.put),
+      get: queue(settings.getsPerHour, START_REQUESTS.get),
     };
   }
 
   /** Resolves when the request may be made, and counts it. @throws ABORTED, CLOSED */
   take(kind: RequestKind, priority: Priority, signal?: AbortSignal): Promise<void> | undefined {
-    return this.#buckets[kind]?.take(priority, signal);
+    return this.#queues[kind]?.take(priority, signal);
   }
 
   /** How long a request for live data would have to wait now, in ms. */
   delayMs(kind: RequestKind): number {
-    return this.#buckets[kind]?.delayMs() ?? 0;
+    return this.#queues[kind]?.delayMs() ?? 0;
   }
 
   /** The number of requests that may be made right now, or Infinity without a budget. */
   left(kind: RequestKind): number {
-    return this.#buckets[kind]?.left() ?? Number.POSITIVE_INFINITY;
+    return this.#queues[kind]?.left() ?? Number.POSITIVE_INFINITY;
   }
 
   /** The number of requests that may be made in a burst after an idle period, or Infinity without a budget. */
   burst(kind: RequestKind): number {
-    return this.#buckets[kind]?.burst ?? Number.POSITIVE_INFINITY;
+    return this.#queues[kind]?.burst ?? Number.POSITIVE_INFINITY;
   }
 
   close(): void {
-    for (const bucket of Object.values(this.#buckets)) bucket?.close();
+    for (const queue of Object.values(this.#queues)) queue?.close();
   }
 }
 
@@ -73,30 +74,31 @@ interface Waiter {
   reject(error: StorageError): void;
 }
 
-class TokenBucket {
+/** The requests of one kind that wait for the budget. */
+class RequestQueue {
   readonly burst: number;
   readonly #clock: Clock;
-  readonly #perMs: number;
+  readonly #limiter: RateLimiter;
   readonly #waiting: Readonly<Record<Priority, Set<Waiter>>> = { hot: new Set(), cold: new Set(), upkeep: new Set() };
-  #tokens: number;
-  #refilledAt: number;
   #timer: Timer | undefined;
   #closed = false;
 
   constructor(perHour: number, atStart: number, clock: Clock) {
     this.#clock = clock;
     this.burst = Math.max(1, Math.floor(perHour * BURST_FRACTION));
-    this.#perMs = (perHour - this.burst) / (HOUR_MS + SLACK_MS);
-    this.#tokens = Math.min(this.burst, atStart);
-    this.#refilledAt = clock.monotonic();
+    this.#limiter = new RateLimiter(clock, {
+      rate: perHour - this.burst,
+      intervalMs: HOUR_MS + SLACK_MS,
+      burst: this.burst,
+      initial: atStart,
+    });
   }
 
   take(priority: Priority, signal: AbortSignal | undefined): Promise<void> | undefined {
     if (this.#closed) return Promise.reject(closedError());
     if (signal?.aborted === true) return Promise.reject(abortedError());
-    this.#refill();
-    if (this.#tokens >= this.#minTokens(priority) && this.#isNext(priority)) {
-      this.#tokens--;
+    if (this.#limiter.available() >= this.#minTokens(priority) && this.#isNext(priority)) {
+      this.#limiter.take(1);
       return undefined;
     }
     return new Promise((resolve, reject) => {
@@ -127,14 +129,11 @@ class TokenBucket {
   }
 
   delayMs(): number {
-    this.#refill();
-    const missing = this.#minTokens('hot') + this.#waiting.hot.size - this.#tokens;
-    return missing <= 0 ? 0 : Math.ceil(missing / this.#perMs);
+    return Math.ceil(this.#limiter.delayMs(this.#minTokens('hot') + this.#waiting.hot.size));
   }
 
   left(): number {
-    this.#refill();
-    return Math.floor(this.#tokens);
+    return Math.floor(this.#limiter.available());
   }
 
   close(): void {
@@ -153,20 +152,13 @@ class TokenBucket {
     return PRIORITIES.slice(0, PRIORITIES.indexOf(priority) + 1).every((before) => this.#waiting[before].size === 0);
   }
 
-  #refill(): void {
-    const now = this.#clock.monotonic();
-    this.#tokens = Math.min(this.burst, this.#tokens + (now - this.#refilledAt) * this.#perMs);
-    this.#refilledAt = now;
-  }
-
   /** Sets the timer for the first waiter in line. A later request with a higher priority may become the first. */
   #scheduleTimer(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     const priority = PRIORITIES.find((one) => this.#waiting[one].size > 0);
     if (priority === undefined || this.#closed) return;
-    this.#refill();
-    const delay = Math.max(0, (this.#minTokens(priority) - this.#tokens) / this.#perMs);
+    const delay = this.#limiter.delayMs(this.#minTokens(priority));
     this.#timer = this.#clock.timer(Math.ceil(delay), () => {
       this.#serve();
       this.#scheduleTimer();
@@ -174,12 +166,11 @@ class TokenBucket {
   }
 
   #serve(): void {
-    this.#refill();
     for (const priority of PRIORITIES) {
       for (const waiting of [...this.#waiting[priority]]) {
         // a lower priority never overtakes a higher one
-        if (this.#tokens < this.#minTokens(priority)) return;
-        this.#tokens--;
+        if (this.#limiter.available() < this.#minTokens(priority)) return;
+        this.#limiter.take(1);
         waiting.resolve();
       }
     }

@@ -1,5 +1,5 @@
 import { type Clock, StorageError } from '@robustmq/core';
-import { Semaphore, sleep } from '@robustmq/core/internal/runtime';
+import { RateLimiter, Semaphore, sleep } from '@robustmq/core/internal/runtime';
 import type { Priority } from './retrying-options.ts';
 
 export interface PrioritySettings {
@@ -19,7 +19,8 @@ export function maxConnections(settings: PrioritySettings & { readonly uploads: 
 /** Limits concurrent requests separately for each priority, so that reads of old data do not delay other requests. */
 export class Priorities {
   readonly #limits: Readonly<Record<Priority, Semaphore>>;
-  readonly #coldRateLimiter: RateLimiter;
+  readonly #coldGets: RateLimiter;
+  readonly #clock: Clock;
 
   constructor(settings: PrioritySettings, clock: Clock) {
     this.#limits = {
@@ -27,14 +28,15 @@ export class Priorities {
       cold: new Semaphore(settings.coldRequests),
       upkeep: new Semaphore(HOUSEKEEPING_REQUESTS),
     };
-    this.#coldRateLimiter = new RateLimiter(settings.coldGetsPerSecond, clock);
+    this.#coldGets = new RateLimiter(clock, { rate: settings.coldGetsPerSecond });
+    this.#clock = clock;
   }
 
   /** Runs `request` once the priority has a free slot. @throws ABORTED if `signal` fires first */
   async run<T>(priority: Priority, signal: AbortSignal, request: () => Promise<T>): Promise<T> {
     let isSent = false;
     const send = async (): Promise<T> => {
-      if (priority === 'cold') await this.#coldRateLimiter.next(signal);
+      if (priority === 'cold') await this.#waitForColdGet(signal);
       isSent = true;
       return await request();
     };
@@ -45,28 +47,11 @@ export class Priorities {
       throw new StorageError('ABORTED', 'The request was aborted before it was sent', { outcome: 'none' });
     }
   }
-}
 
-/** Spaces requests evenly at a maximum rate, and allows a burst of one second's worth after a pause. */
-class RateLimiter {
-  readonly #clock: Clock;
-  readonly #intervalMs: number;
-  readonly #burstMs: number;
-  #nextSlotAt: number;
-
-  constructor(perSecond: number, clock: Clock) {
-    this.#clock = clock;
-    this.#intervalMs = 1000 / perSecond;
-    this.#burstMs = 1000;
-    this.#nextSlotAt = clock.monotonic() - this.#burstMs;
-  }
-
-  async next(signal: AbortSignal): Promise<void> {
+  async #waitForColdGet(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
-    const now = this.#clock.monotonic();
-    this.#nextSlotAt = Math.max(this.#nextSlotAt, now - this.#burstMs) + this.#intervalMs;
-    const delay = this.#nextSlotAt - now;
-    if (delay > 0) await sleep({ clock: this.#clock, signal }, delay);
+    const delayMs = this.#coldGets.take(1);
+    if (delayMs > 0) await sleep({ clock: this.#clock, signal }, delayMs);
     signal.throwIfAborted();
   }
 }

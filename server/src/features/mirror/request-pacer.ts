@@ -1,23 +1,25 @@
 import type { Clock } from '@robustmq/core';
-import { sleep } from '@robustmq/core/internal/runtime';
+import { RateLimiter, sleep } from '@robustmq/core/internal/runtime';
 
-/** 25 requests a second. Confluent Cloud allows 75, for all clients of a registry together. */
-const INTERVAL_MS = 40;
-const BURST = 25;
+/** Confluent Cloud allows 75, for all clients of a registry together. */
+const PER_SECOND = 25;
 
 /** Spreads one node's requests to a source's registry over time. */
 export class RequestPacer {
   readonly #clock: Clock;
-  #nextAt = Number.NEGATIVE_INFINITY;
+  readonly #limiter: RateLimiter;
   #heldUntil = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock) {
     this.#clock = clock;
+    this.#limiter = new RateLimiter(clock, { rate: PER_SECOND, burst: 1 + PER_SECOND });
   }
 
   /** Holds back all requests, also those that are already waiting. */
   hold(ms: number): void {
     this.#heldUntil = Math.max(this.#heldUntil, this.#clock.monotonic() + ms);
+    // leaves one token for the end of the hold, so that requests do not resume with a burst
+    this.#limiter.take(Math.max(0, this.#limiter.available() + (ms * PER_SECOND) / 1000 - 1));
   }
 
   /** @returns false, without waiting, if requests are held beyond the monotonic time `deadline` */
@@ -25,9 +27,8 @@ export class RequestPacer {
     const clock = this.#clock;
     do {
       if (this.#heldUntil > deadline) return false;
-      const now = clock.monotonic();
-      this.#nextAt = Math.max(this.#nextAt + INTERVAL_MS, now - BURST * INTERVAL_MS, this.#heldUntil);
-      if (this.#nextAt > now) await sleep({ clock, signal }, this.#nextAt - now);
+      const delayMs = this.#limiter.take(1);
+      if (delayMs > 0) await sleep({ clock, signal }, delayMs);
       signal.throwIfAborted();
     } while (this.#heldUntil > clock.monotonic());
     return true;
