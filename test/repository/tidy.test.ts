@@ -125,6 +125,20 @@ test("brokers and routes create a user's topic with createTopicFor, which applie
   ]);
 });
 
+test('only codecs and stored/ folders know of earlier releases', () => {
+  const commits = readdirSync(join(ROOT, 'test/released')).filter((name) => /^[0-9a-f]{7,}$/.test(name));
+  const release = new RegExp(
+    `${commits.join('|')}|(?<!')\\b0\\.1\\.\\d|\\b(older|earlier|previous|last) (release|node)s?\\b(?! of Kafka)`,
+    'i',
+  );
+  const definesCodec =
+    /\b(rowCodec|checkedCodec|decodeNodeMessage)\b|Codec<.*> = |^(export )?(async )?function (decode|parse)|^ +decode[(:]/m;
+  const others = sourceFiles.filter(
+    ({ path, text }) => !/\/stored\/|codec\.ts$/.test(path) && !definesCodec.test(text),
+  );
+  expect(linesWith(others, release)).toEqual([]);
+});
+
 test('no file contains a path of a developer machine', () => {
   const machine = /(^|[\s"'`(=:])\/(work\/main|home\/[a-z]+\/|root\/|Users\/)/;
   expect(linesWith(allFiles, machine)).toEqual([]);

@@ -89,8 +89,8 @@ export class ChainStore {
   }
 
   /**
-   * Whether {@link load} found a lower epoch in the owner row than in the head row. Earlier releases gave epoch 1 to
-   * the first owner of a restored shard, or of a shard that a standalone node had written.
+   * Whether {@link load} found a lower epoch in the owner row than in the head row. Stored owner rows can have epoch
+   * 1 for a restored shard, or for one that a standalone node had written.
    */
   get isOwnerRowBehind(): boolean {
     return this.#isOwnerRowBehind;
