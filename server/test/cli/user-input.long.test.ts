@@ -1,6 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { EXIT } from '../../src/cli/command.ts';
 import { command, urlOf, withNode } from '../support/node-fixture.ts';
 
 test('pub stores bytes that are not UTF-8, both line by line and with --whole', () =>
@@ -14,6 +15,29 @@ test('pub stores bytes that are not UTF-8, both line by line and with --whole', 
       .split('\n')
       .map((line) => Buffer.from(JSON.parse(line).valueBase64, 'base64').toString('latin1'));
     expect(values).toEqual(['Z\xfcrich', '\xff\0', 'Z\xfcrich\r\n\xff\0\n']);
+  }));
+
+test('an argument that is not UTF-8 is refused, and nothing is stored', () =>
+  withNode({}, async (node) => {
+    await command(['pub', 'text', 'Zürich'], { node });
+    // this is how Node passes on an argument in Latin-1
+    const damaged = Buffer.from('Zürich', 'latin1').toString();
+    for (const start of [
+      ['pub', 'text'],
+      ['later', 'add', 'text', '--delay', '1h'],
+    ])
+      for (const [what, words] of [
+        ['VALUE', [damaged]],
+        ['--key', ['value', '--key', damaged]],
+        ['--header', ['value', '--header', `city=${damaged}`]],
+        ['--header', ['--header', `${damaged}=city`]],
+      ]) {
+        const { code, error } = await command([...start, ...words], { node, stdin: 'value\n' });
+        expect([code, error]).toEqual([EXIT.usage, expect.stringContaining(`${what} is not UTF-8`)]);
+        expect(error).toContain('standard input');
+      }
+    const { out } = await command(['sub', 'text', '--from', 'start', '--no-follow', '--json'], { node });
+    expect(JSON.parse(out).value).toBe('Zürich');
   }));
 
 test('a password file is read as editors save it, or is refused for its encoding', () =>

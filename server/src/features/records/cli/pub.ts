@@ -2,7 +2,7 @@ import { buffer } from 'node:stream/consumers';
 import { jsonOf } from '../../../admin/bytes-json.ts';
 import { TOPICS } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';
-import { ADMIN_FLAG, type Call, type Command, EXIT, type Flag, type Io, JSON_FLAG } from '../../../cli/command.ts';
+import { ADMIN_FLAG, type Call, type Command, EXIT, type Flag, JSON_FLAG } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import type { RecordJson } from '../record-json.ts';
 import type { WrittenBatch } from '../record-routes.ts';
@@ -23,7 +23,8 @@ export const pub: Command = {
   flags: { ...ADMIN_FLAG, ...RECORD_FLAGS, json: JSON_FLAG },
   notes: [
     'Without VALUE each line of standard input is one record.',
-    'Its bytes are stored unchanged, and split at each LF byte, so convert UTF-16 first. Arguments must be UTF-8.',
+    'Its bytes are stored unchanged, and split at each LF byte, so convert UTF-16 first.',
+    'VALUE, --key and --header are refused unless they are UTF-8.',
   ],
   async run(call) {
     const client = new AdminClient(call);
@@ -54,28 +55,32 @@ async function valueGroups(
 ): Promise<AsyncIterable<Buffer[]> | Buffer[][]> {
   if (value === undefined) return flags.has('whole') ? [[await buffer(io.stdin)]] : lineGroups(io.stdin);
   if (flags.has('whole')) throw usage(command, '--whole reads standard input', 'Omit VALUE or --whole.');
-  return [[argumentBytes(value, io)]];
+  return [[argumentBytes(command, 'VALUE', value)]];
 }
 
-function recordOf(command: Command, { flags, io }: Call): RecordJson {
+function recordOf(command: Command, { flags }: Call): RecordJson {
   const key = flags.get('key');
   const shard = flags.get('shard');
   if (shard !== undefined && !/^[0-9]+$/.test(shard)) throw usage(command, `--shard can't be ${JSON.stringify(shard)}`);
   const headers = flags.all('header').map((text) => {
-    const equals = text.indexOf('=');
+    const bytes = argumentBytes(command, '--header', text);
+    const equals = bytes.indexOf('=');
     if (equals <= 0) throw usage(command, `--header can't be ${JSON.stringify(text)}`, 'Use NAME=VALUE.');
-    return { key: text.slice(0, equals), ...jsonOf('value', argumentBytes(text.slice(equals + 1), io)) };
+    return { key: bytes.toString('utf8', 0, equals), ...jsonOf('value', bytes.subarray(equals + 1)) };
   });
   return {
-    ...(key === undefined ? {} : jsonOf('key', argumentBytes(key, io))),
+    ...(key === undefined ? {} : jsonOf('key', argumentBytes(command, '--key', key))),
     ...(shard === undefined ? {} : { shard: Number(shard) }),
     ...(headers.length === 0 ? {} : { headers }),
   };
 }
 
-/** Node decodes arguments as UTF-8, and replaces invalid bytes. */
-function argumentBytes(text: string, io: Io): Buffer {
-  if (text.includes('\uFFFD'))
-    io.error('warning: argument bytes that are not UTF-8 are stored as U+FFFD; use standard input to preserve them\n');
-  return Buffer.from(text);
+/** Node replaces an argument's invalid bytes with U+FFFD, so a U+FFFD that the user meant is refused too. */
+function argumentBytes(command: Command, name: string, text: string): Buffer {
+  if (!text.includes('\uFFFD')) return Buffer.from(text);
+  throw usage(
+    command,
+    `${name} is not UTF-8, or contains U+FFFD`,
+    'Send the bytes of a value through standard input, with --whole. A binary key or header needs the Admin API or a client.',
+  );
 }
