@@ -10,6 +10,7 @@
 import type { AbortedTransaction, GapOutcomes } from './batch/transactions/aborted.ts';
 import type { AppendLink } from './broker/pipelining.ts';
 import type { StorageError } from './runtime/errors.ts';
+import type { CopyOptions } from './shard/features.ts';
 import type { Topic } from './topic.ts';
 
 export interface Shard {
@@ -23,7 +24,7 @@ export interface Shard {
    * The epoch in which this node loaded the shard as its owner, once it has. Every later epoch is this node's own, and
    * continues the same log.
    */
-  readonly loadedEpoch?: number | undefined;
+  readonly loadedEpoch: number | undefined;
 
   /**
    * Appends whole record batches as one atomic unit, and resolves when they are as durable as the topic's engine
@@ -37,6 +38,14 @@ export interface Shard {
    */
   append(batches: readonly Uint8Array[], options?: ShardAppendOptions): Promise<AppendResult>;
   /**
+   * For a mirrored topic: stores whole batches of the source at their own offsets, and skips those below the log's end.
+   * Works only on the owner. Calls take effect in call order, and several should be in flight. The batches' epochs are
+   * overwritten, so after an error, which may leave some stored, fetch again from the end of the log.
+   * @throws OFFSET_MISMATCH if `from` is past the log's end, as after a failed call; TOPIC_INVALID if the mirror is
+   * stopped or promoted; BATCH_INVALID, BATCH_TOO_LARGE, NOT_SUPPORTED, SEGMENT_LOST; the storage errors of `append`
+   */
+  copy(batches: readonly Uint8Array[], options: CopyOptions): Promise<void>;
+  /**
    * Ensures that this node is the shard's only writer, fencing any previous owner. Call it before rebuilding state from
    * the log, so that no other node can append during the read.
    * @throws NOT_OWNER, NODE_DOWN, or the reason why the shard is unavailable
@@ -47,7 +56,7 @@ export interface Shard {
    * derived from the log earlier is not stale. Returns `undefined` if that is certain without a check.
    * @throws NOT_OWNER, CLOSED
    */
-  confirm?(): Promise<void> | undefined;
+  confirm(): Promise<void> | undefined;
   /**
    * Ends the producer's open transaction by durably writing a marker. A repeated call writes no marker. A call with a
    * higher epoch always writes one, and in-flight appends of the older epoch are then rejected. `commitFrom` commits
@@ -59,12 +68,12 @@ export interface Shard {
    * The state of one idempotent producer, or of all, according to the log. Available on the owner after its first
    * append or `own()`; otherwise empty.
    */
-  producers?(only?: number): readonly ProducerState[];
+  producers(only?: number): readonly ProducerState[];
   /**
    * On the owner: records that a broker has told the producer to retry this batch, so that the producer's later batches
    * cannot overtake it.
    */
-  expectAgain?(batch: Uint8Array): void;
+  expectAgain(batch: Uint8Array): void;
   /**
    * Backpressure. Returns `undefined` if `bytes` may be appended now, or else a promise that resolves when it is time
    * to call again. Stop reading from your socket in the meantime.
@@ -98,7 +107,7 @@ export interface Shard {
    * Gives up lost or damaged data. Call it only on an operator's explicit request.
    * @returns the offset ranges given up
    */
-  acceptLosses?(): Promise<readonly { readonly base: number; readonly end: number }[]>;
+  acceptLosses(): Promise<readonly { readonly base: number; readonly end: number }[]>;
 }
 
 export interface ShardAppendOptions {

@@ -42,7 +42,7 @@ export class NameReuse {
   async #close(head: TableHead): Promise<void> {
     const { storage, rows } = this.#context;
     // this node may not have learned of the topic yet
-    if ((await storage.isDeleted?.(head.topicId)) === false) return;
+    if (!(await storage.isDeleted(head.topicId))) return;
     await rows.update(keyOf(head), (row) => (row.isSuperseded ? undefined : { ...row, isSuperseded: true }));
     const stored = await rows.read(keyOf(head));
     if (stored?.row.id !== head.id) return;

@@ -24,7 +24,7 @@ export async function updateSuperseded({ storage, rows }: TableContext, stored: 
   const isSuperseded = supersededFlag(storage, row);
   if (isSuperseded === row.isSuperseded) return stored;
   // another node may have closed the folder before this one has learned of the deletion
-  if (isSuperseded === undefined && (await storage.isDeleted?.(row.topicId))) return stored;
+  if (isSuperseded === undefined && (await storage.isDeleted(row.topicId))) return stored;
   return await rows.write({ ...row, isSuperseded }, revision);
 }
 

@@ -117,7 +117,10 @@ export class Writers {
    */
   #writerRule(): (topicId: string) => boolean {
     const { storage } = this.#context;
-    const brokers = (storage.nodes?.() ?? []).filter((node) => hasRole(node, 'broker')).map(({ id }) => id);
+    const brokers = storage
+      .nodes()
+      .filter((node) => hasRole(node, 'broker'))
+      .map(({ id }) => id);
     if (brokers.length === 0) return () => true;
     const first = Math.min(...brokers);
     return (topicId) => {

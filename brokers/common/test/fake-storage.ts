@@ -5,6 +5,7 @@ import {
   type CreateTopicOptions,
   isStorageError,
   nextOffset,
+  type ProducerState,
   patchOffsetAndEpoch,
   type ReadOptions,
   readHeader,
@@ -22,6 +23,7 @@ import {
   type TopicSettings,
 } from '@robustmq/core';
 import { checkBatch } from '@robustmq/core/internal/batch';
+import { flatName } from '@robustmq/core/internal/topics';
 import type { TopicPolicy } from '../../../core/src/settings/policy.ts';
 
 import { mergeOverrides } from '../../../core/src/settings/settings.ts';
@@ -118,6 +120,27 @@ export class FakeStorage implements StorageAdapter {
   topics(): Iterable<Topic> {
     return [...this.#topics.values()].map(({ topic }) => topic);
   }
+
+  topicsAlike(name: string): Iterable<Topic> {
+    return [...this.topics()].filter((topic) => flatName(topic.name) === flatName(name));
+  }
+
+  async isDeleted(topicId: string): Promise<boolean> {
+    return this.topicById(topicId) === undefined;
+  }
+
+  async hasTopic(name: string): Promise<boolean> {
+    return this.#topics.has(name);
+  }
+
+  /** No topic of this storage is guarded or archived. */
+  guardAppends(): () => void {
+    return () => {};
+  }
+
+  appendCapacity(): undefined {}
+
+  noteLinkedTopics(): void {}
 
   async *watch(signal: AbortSignal): AsyncIterable<TopicEvent> {
     const events: TopicEvent[] = [...this.topics()].map((topic) => ({ type: 'created', topic }));
@@ -218,7 +241,15 @@ export class FakeShard implements Shard {
 
   async own(): Promise<void> {}
 
+  confirm(): undefined {}
+
   async endTransaction(): Promise<void> {}
+
+  producers(): readonly ProducerState[] {
+    return [];
+  }
+
+  expectAgain(): void {}
 
   async append(batches: readonly Uint8Array[]): Promise<AppendResult> {
     for (const batch of batches) checkBatch(batch);

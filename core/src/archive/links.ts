@@ -31,11 +31,11 @@ export async function linkParticipants(
   const archived = Object.entries(partitions).flatMap(([topicId, shards]) => {
     const topic = storage.topicById(topicId);
     // a topic that this node does not know yet may be archived
-    if (topic !== undefined && storage.isArchived?.(topic) !== true) return [];
+    if (topic !== undefined && !storage.isArchived(topic)) return [];
     return shards.map((shard) => ({ topicId, topic, shard }));
   });
   if (archived.length < 2) return linksIn(archived.map(({ topicId, shard }) => ({ topicId, shard, end: UNKNOWN_END })));
-  storage.noteLinkedTopics?.(producerId, [...new Set(archived.map(({ topicId }) => topicId))]);
+  storage.noteLinkedTopics(producerId, [...new Set(archived.map(({ topicId }) => topicId))]);
   const ring = await new Pace(clock).map(
     archived,
     async ({ topicId, topic, shard }): Promise<Link> => {

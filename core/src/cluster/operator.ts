@@ -81,7 +81,7 @@ export interface ClusterOperator {
   drain(node: number, options?: { readonly force?: boolean; readonly decommission?: boolean }): Promise<void>;
   undrain(node: number): Promise<void>;
   /** Drains this node without any checks, and waits until it owns no shard, no broker can take one, or time is up. */
-  handOverShards?(timeoutMs: number): Promise<void>;
+  handOverShards(timeoutMs: number): Promise<void>;
   /**
    * Removes a node permanently. Its machine must be off.
    * @throws INVALID_ARGUMENT: it is up, or there is no such node; DATA_AT_RISK without `acceptDataLoss`: records would
@@ -93,11 +93,11 @@ export interface ClusterOperator {
    * @param successor its new id, which stays unconfirmed until `confirm`
    * @returns why it was not removed
    */
-  removeReplaced?(node: number, successor?: number): Promise<string | undefined>;
+  removeReplaced(node: number, successor?: number): Promise<string | undefined>;
   /** The members that have replaced their former selves. While there is one, no other member is replaced. */
-  unconfirmed?(): readonly number[];
+  unconfirmed(): readonly number[];
   /** Records that an unconfirmed member keeps its disk across reboots. @throws INVALID_ARGUMENT for another node */
-  confirm?(node: number): Promise<void>;
+  confirm(node: number): Promise<void>;
   /** The cluster-wide topic rules and defaults, and those in this node's configuration. */
   rules(): { readonly shared: TopicPolicy; readonly own: TopicPolicy; readonly areSame: boolean };
   /** Makes the rules in this node's configuration the cluster-wide ones. */

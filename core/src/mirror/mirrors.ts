@@ -20,7 +20,6 @@ import { getTopicHold } from '../settings/hold.ts';
 import { resolveSettings, valueAt } from '../settings/settings.ts';
 import { maxBatchBytesOf } from '../settings/tiers.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
-import type { CopyOptions } from '../shard/features.ts';
 import type { ShardLog } from '../shard/log.ts';
 import type { Shard } from '../shard.ts';
 import type { Topic } from '../topic.ts';
@@ -31,20 +30,6 @@ import { Copier } from './copier.ts';
 import { slowestReader, trimAsSource } from './log-start.ts';
 import { promotedRow } from './promoted-row.ts';
 import { uncopiedState } from './uncopied-state.ts';
-
-// Not public API. Members that are marked as internal would be hidden from our other packages too.
-declare module '../shard.ts' {
-  interface Shard {
-    /**
-     * Stores whole batches of a mirror's source at their own offsets, and passes over those below the log's end. Works
-     * only on the owner. Calls take effect in call order, and several should be in flight. The batches' epochs are
-     * overwritten, so after an error, which may leave some stored, fetch again from the end of the log.
-     * @throws OFFSET_MISMATCH if `from` is past the log's end, as after a failed call; TOPIC_INVALID if the mirror is
-     * stopped or promoted; BATCH_INVALID, BATCH_TOO_LARGE, NOT_SUPPORTED, SEGMENT_LOST; the storage errors of `append`
-     */
-    copy?(batches: readonly Uint8Array[], options: CopyOptions): Promise<void>;
-  }
-}
 
 const MAX_SKIPPED = 256;
 

@@ -26,7 +26,7 @@ const MIRRORED: Origin = {
   async admit(shard, { topic, store, where }, [first]) {
     if (!store.head.mirror?.isPromoted) throw mirrorRefusal(topic);
     // clients must retry: the topic may be writable already, without this node knowing
-    if (first !== undefined) shard.expectAgain?.(first);
+    if (first !== undefined) shard.expectAgain(first);
     throw new StorageError('NODE_DOWN', `the mirror of the source ${topic.mirror?.source} is being promoted`, {
       where,
     });

@@ -42,7 +42,7 @@ export async function readTopics(cluster: LiveCluster, beforeCut: readonly Topic
       const topic = await withRetries(cluster, name, async () => {
         const known = storage.topicById(id);
         if (known !== undefined && known.shards >= shards) return known;
-        const retryable = (await storage.isDeleted?.(id)) !== true;
+        const retryable = !(await storage.isDeleted(id));
         throw new StorageError('TOPIC_UNKNOWN', 'this node does not know the topic yet', { retryable });
       });
       topics.push({ ...topic, overrides, stored: { mirror, promoted, lowered } });
@@ -60,7 +60,7 @@ export async function unlessDeleted(
   try {
     await work();
   } catch (error) {
-    if ((await storage.isDeleted?.(topicId).catch(() => false)) !== true) throw error;
+    if (!(await storage.isDeleted(topicId).catch(() => false))) throw error;
   }
 }
 

@@ -20,14 +20,14 @@ import type { PauseRequest, PauseResponse } from './snapshot-pause.ts';
 export interface Storage extends StorageAdapter, Peer {
   status(): StorageStatus;
   /** Why this node cannot take part in its cluster. Unlike `status`, it ignores topics and stores that nodes share. */
-  nodeProblems?(): StorageStatus['problems'];
+  nodeProblems(): StorageStatus['problems'];
   /**
    * The status of this node's shards: those of one topic, which are opened if necessary, or all that are open.
    * @throws TOPIC_UNKNOWN
    */
   archiveStatus(topicName?: string): Promise<ArchiveStatus>;
   /** Where the records of this node's shards of the topic are, by tier and age. Opens the shards if necessary. */
-  layout?(topic: Topic, query: LayoutQuery): Promise<LayoutReport>;
+  layout(topic: Topic, query: LayoutQuery): Promise<LayoutReport>;
   /**
    * Opens a topic's unrecoverable shards by giving up lost or damaged data. Call it only on an operator's explicit
    * request.
@@ -57,7 +57,7 @@ export interface Storage extends StorageAdapter, Peer {
   /** What has been appended to a topic's shards on this node since they were opened. */
   appended(topic: Topic): Appended;
   /** The topic rules and defaults currently in effect. */
-  readonly policy?: TopicPolicy;
+  readonly policy: TopicPolicy;
   /**
    * Replaces the topic rules and defaults. In a cluster it only reports whether they match the cluster's.
    * @throws TOPIC_INVALID, ENGINE_UNKNOWN, NOT_SUPPORTED, in which case nothing has changed
@@ -66,17 +66,17 @@ export interface Storage extends StorageAdapter, Peer {
   /** Like `setPolicy`, for all nodes of a cluster. They follow one policy regardless of their configurations. */
   sharePolicy(policy: TopicPolicy, options?: PolicyOptions): Promise<void>;
   /** Handles this node's part of a snapshot, whichever node takes it. */
-  pauseForSnapshot?(request: PauseRequest): PauseResponse;
+  pauseForSnapshot(request: PauseRequest): PauseResponse;
   /** Call when the node is about to stop. Throttled reads that are waiting proceed immediately. */
-  release?(): void;
+  release(): void;
   /** Refuses new appends (CLOSED), settles those in flight, seals open segments. */
   drain(): Promise<void>;
   /** Stops loops and watches. The engines stay open; whoever opened them must close them. */
   close(): Promise<void>;
 }
 
-/** The storage as this repository's packages hold it. It has no optional members, and may change in any release. */
-export interface InternalStorage extends Required<Storage> {
+/** The storage as this repository's packages hold it. It may change in any release. */
+export interface InternalStorage extends Storage {
   readonly holds: Holds;
   /** For the parts of core that write chains themselves. */
   readonly environment: ShardEnvironment;

@@ -29,7 +29,7 @@ export class LossAcceptance {
     const lost = [...(this.#unreported.get(topic.id) ?? [])];
     try {
       for (const shard of shards)
-        for (const gap of (await shard.acceptLosses?.()) ?? []) lost.push({ shard: shard.index, ...gap });
+        for (const gap of await shard.acceptLosses()) lost.push({ shard: shard.index, ...gap });
     } finally {
       if (lost.length > 0) this.#unreported.set(topic.id, lost);
       if (lost.length > 0 && !topic.internal)

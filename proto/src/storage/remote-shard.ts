@@ -1,5 +1,6 @@
 import {
   type AppendResult,
+  type ProducerState,
   type ReadOptions,
   type SegmentInfo,
   type Shard,
@@ -29,6 +30,7 @@ export class RemoteShard implements Shard {
   readonly index: number;
   readonly owner: number;
   readonly unavailable: undefined;
+  readonly loadedEpoch: undefined;
   readonly #links: NodeLinks;
   readonly #route: OwnerRoute;
 
@@ -110,7 +112,27 @@ export class RemoteShard implements Shard {
     await this.#query('endTransaction', end);
   }
 
-  async own(): Promise<void> {
+  // ---- what only the owner can do
+
+  own(): Promise<void> {
+    return this.#refuse();
+  }
+
+  confirm(): Promise<void> {
+    return this.#refuse();
+  }
+
+  copy(): Promise<void> {
+    return this.#refuse();
+  }
+
+  producers(): readonly ProducerState[] {
+    return [];
+  }
+
+  expectAgain(): void {}
+
+  async #refuse(): Promise<never> {
     throw new StorageError('NOT_OWNER', `node ${this.owner} owns the shard`, { where: this.#where });
   }
 

@@ -82,7 +82,7 @@ function handleQuery(shard: Shard, what: string, argument: unknown): Promise<unk
     case 'endOffsetForEpoch':
       return shard.endOffsetForEpoch(Number(argument));
     case 'acceptLosses':
-      return shard.acceptLosses?.();
+      return shard.acceptLosses();
     case 'trim':
       return shard.trim(Number(argument));
     case 'endTransaction':

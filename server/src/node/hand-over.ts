@@ -11,7 +11,7 @@ export async function handOverShards(parts: NodeParts, storage: InternalStorage)
   const { config, machineClock, logger, traits } = parts;
   const isDisposable = traits.isDisposable === true;
   const timeoutMs = config.node.drainTimeoutMs * (isDisposable ? DISPOSABLE_SHARE : PERMANENT_SHARE);
-  const handedOver = isDisposable ? storage.cluster?.handOverShards?.(timeoutMs) : storage.handOverInBatches(timeoutMs);
+  const handedOver = isDisposable ? storage.cluster?.handOverShards(timeoutMs) : storage.handOverInBatches(timeoutMs);
   await settlesWithin(machineClock, timeoutMs, handedOver ?? Promise.resolve()).catch((error: unknown) =>
     logger.warn({ err: error }, 'could not hand the shards over; other brokers take them when this one has stopped'),
   );

@@ -159,7 +159,7 @@ async function stop(
 ): Promise<void> {
   const { readiness, shutdown, brokers, expedite } = parts;
   if (readiness.phase !== 'failed') readiness.phase = 'draining';
-  storage.release?.();
+  storage.release();
   await shutdown.stop({
     drain: async () => {
       const isServingMember = storage.cluster !== undefined && readiness.phase !== 'failed' && meta.isAvailable();

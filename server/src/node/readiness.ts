@@ -111,7 +111,7 @@ export class Readiness {
    * caught up with Meta's log and registered as up, so a rolling update that waits for this keeps both quorums.
    */
   nodeProblems(): readonly Problem[] {
-    return [...this.#phaseProblems(), ...(this.storage?.nodeProblems?.() ?? [])];
+    return [...this.#phaseProblems(), ...(this.storage?.nodeProblems() ?? [])];
   }
 
   /** What `/livez` reports: the failures that only a restart cures. `where` is `process`, `meta` or `engine`. */

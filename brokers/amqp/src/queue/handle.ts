@@ -228,7 +228,7 @@ export class QueueHandle implements StoredQueue {
     this.#removeGuard?.();
     if (topic === undefined) return;
     const guard = new QueueGuard(this.#shared, this.#spec, () => this.#countsForGuard());
-    this.#removeGuard = this.#shared.storage.guardAppends?.(topic, guard);
+    this.#removeGuard = this.#shared.storage.guardAppends(topic, guard);
   }
 
   /**

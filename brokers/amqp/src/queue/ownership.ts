@@ -29,7 +29,7 @@ export class Ownership {
    */
   async confirm(): Promise<boolean> {
     if (this.#isOverdue) return false;
-    const confirmed = this.#first.confirm?.();
+    const confirmed = this.#first.confirm();
     if (confirmed === undefined || (await settlesWithin(this.#clock, CONFIRM_TIMEOUT_MS, confirmed))) return true;
     this.#isOverdue = true;
     const settled = (): void => {

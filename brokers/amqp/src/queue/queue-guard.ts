@@ -103,7 +103,7 @@ export class QueueGuard implements AppendGuard {
   #refuse(shard: Shard, [first]: readonly Uint8Array[], error: unknown): never {
     if (isStorageError(error, 'QUEUE_FULL', 'PRIORITY_MISMATCH'))
       this.#shared.losses.appendRefused(this.#spec.identity, error);
-    else if (first !== undefined && isStorageError(error) && error.retryable) shard.expectAgain?.(first);
+    else if (first !== undefined && isStorageError(error) && error.retryable) shard.expectAgain(first);
     throw error;
   }
 }
@@ -116,7 +116,7 @@ async function isStored(shard: Shard, [first]: readonly Uint8Array[]): Promise<b
   const header = first && readHeader(first);
   if (header === undefined || header.producerId < 0) return false;
   await shard.own();
-  const [known] = shard.producers?.(header.producerId) ?? [];
+  const [known] = shard.producers(header.producerId);
   return known?.producerEpoch === header.producerEpoch && header.baseSequence <= known.lastSequence;
 }
 

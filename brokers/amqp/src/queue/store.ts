@@ -172,8 +172,7 @@ class Store implements QueueStore {
   async deleteOrphans(): Promise<void> {
     const { storage } = this.#shared;
     for (const [name, handle] of this.#byTopic)
-      if (storage.topic(name) === undefined && (await storage.hasTopic?.(name)) === false)
-        await this.#deleteOrphan(handle);
+      if (storage.topic(name) === undefined && !(await storage.hasTopic(name))) await this.#deleteOrphan(handle);
   }
 
   async close(): Promise<void> {

@@ -239,8 +239,7 @@ export class DueMessageLoader {
   async #isTopicDeleted({ address, dueAt }: ReadMessage, lookups: Map<string, Promise<boolean>>): Promise<boolean> {
     const { storage, clock } = this.#port;
     const { topicId } = address;
-    if (topicId === undefined || storage.isDeleted === undefined)
-      return clock.wall() > dueAt + MISSING_TOPIC_TIMEOUT_MS;
+    if (topicId === undefined) return clock.wall() > dueAt + MISSING_TOPIC_TIMEOUT_MS;
     const lookup = lookups.get(topicId) ?? storage.isDeleted(topicId);
     lookups.set(topicId, lookup);
     return lookup;

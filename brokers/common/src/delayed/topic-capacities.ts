@@ -15,7 +15,7 @@ export class TopicCapacities {
   /** Reserves space for one record. Returns undefined if the topic has no limit. @throws QUEUE_FULL, lookup errors */
   reserve(topic: Topic, { value }: Pick<RecordToWrite, 'value'>): Promise<void> | undefined {
     const pending =
-      this.#capacities.get(topic.id) ?? this.#storage.appendCapacity?.(topic)?.then((capacity) => ({ ...capacity }));
+      this.#capacities.get(topic.id) ?? this.#storage.appendCapacity(topic)?.then((capacity) => ({ ...capacity }));
     if (pending === undefined) return undefined;
     this.#capacities.set(topic.id, pending);
     return pending.then((capacity) => {

@@ -98,9 +98,7 @@ export class LogIndex {
       const source = key.slice(HEAD_PREFIX.length);
       const [id = '', shard] = source.split('/');
       const topic = storage.topicById(id);
-      const isUnwanted = topic
-        ? !this.#followed.has(id) && !keeps(topic, Number(shard))
-        : await storage.isDeleted?.(id);
+      const isUnwanted = topic ? !this.#followed.has(id) && !keeps(topic, Number(shard)) : await storage.isDeleted(id);
       if (!isUnwanted || signal.aborted) continue;
       for (const run of headCodec.decode(value, key).runs) await this.#store.delete(source, run);
       await meta.commit({ id: random.uuid(), guards: [{ key, revision }], deletes: [key] });

@@ -5,7 +5,7 @@ import type { ClusterNode, StorageAdapter } from '@robustmq/core';
  * down.
  */
 export function reachableNodes(storage: Pick<StorageAdapter, 'nodes'>): readonly ClusterNode[] {
-  return (storage.nodes?.() ?? []).filter(({ isCutOff }) => isCutOff !== true);
+  return storage.nodes().filter(({ isCutOff }) => isCutOff !== true);
 }
 
 /** The ids of the {@link reachableNodes}, without `self`. */

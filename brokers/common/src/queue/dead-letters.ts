@@ -240,7 +240,7 @@ export class DeadLetters {
     const { ask, storage, authorizer } = this.#options;
     const topic = storage.topicById(topicId);
     // a node's metadata may not list a new topic yet
-    if (topic === undefined && (await storage.isDeleted?.(topicId)) === false) return;
+    if (topic === undefined && !(await storage.isDeleted(topicId))) return;
     const name =
       topic && (own === undefined || own === topic.name ? deadLetterTargetOf(storage, topic, authorizer) : own);
     if (topic !== undefined && name !== undefined && name !== own && authorizer !== undefined) {

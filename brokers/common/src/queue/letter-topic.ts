@@ -80,6 +80,6 @@ export async function cleanUpLetterTopics(
     if (sourceId === undefined || !(await isMine(topic))) continue;
     if (storage.topicById(sourceId) !== undefined)
       for (const shard of storage.shards(topic)) await shard.trim(await firstNeeded(shard));
-    else if ((await storage.isDeleted?.(sourceId)) === true) await storage.deleteTopic(topic.name);
+    else if (await storage.isDeleted(sourceId)) await storage.deleteTopic(topic.name);
   }
 }

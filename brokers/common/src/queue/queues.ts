@@ -322,7 +322,7 @@ export class Queues {
     for (const shard of await this.#host.shards()) {
       const known = await this.#host.request<readonly string[]>({ shard }, (to) => ({ type: 'topics', queue: '', to }));
       for (const topicId of known) {
-        if (storage.topicById(topicId) !== undefined || (await storage.isDeleted?.(topicId)) !== true) continue;
+        if (storage.topicById(topicId) !== undefined || !(await storage.isDeleted(topicId))) continue;
         found++;
         for (let answer = 'more'; answer === 'more';)
           answer = await this.#host.request<'done' | 'more'>({ shard }, (to) => ({

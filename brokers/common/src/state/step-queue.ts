@@ -142,7 +142,7 @@ export class StepQueue<Out> {
         this.#delivered = 0;
         const batches = batchesOf(this.#inFlight);
         // a successful append proves ownership; without an append it has to be confirmed
-        const confirmed = batches.length > 0 ? this.#append(batches) : this.#options.shard.confirm?.();
+        const confirmed = batches.length > 0 ? this.#append(batches) : this.#options.shard.confirm();
         if (confirmed !== undefined) await confirmed;
         await this.#deliver();
       }

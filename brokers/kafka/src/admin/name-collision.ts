@@ -10,7 +10,7 @@ import type { RequestContext } from '../api/api.ts';
 export function collidingTopic(name: string, { services, principal }: RequestContext): Topic | undefined {
   const own = topicInTenant(principal, name);
   const { storage } = services;
-  for (const topic of storage.topicsAlike?.(own) ?? storage.topics())
+  for (const topic of storage.topicsAlike(own))
     if (topic.name !== own && flatName(topic.name) === flatName(own)) return topic;
   return undefined;
 }

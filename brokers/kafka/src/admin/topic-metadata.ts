@@ -29,8 +29,8 @@ type TopicMetadata = ElementOf<ResponseOf<typeof metadataSchema>['topics']>;
  */
 export function mayBeOutdated(topics: readonly TopicRef[] | 'all', context: RequestContext): boolean {
   const { storage } = context.services;
-  if (storage.isIsolated?.() !== true) return false;
-  const canMove = (topic: Topic): boolean => storage.outlivesNode?.(topic) === true;
+  if (!storage.isIsolated()) return false;
+  const canMove = (topic: Topic): boolean => storage.outlivesNode(topic);
   if (topics === 'all') return [...storage.topics()].some((topic) => !topic.internal && canMove(topic));
   return topics.some((ref) => {
     const found = readableTopic(context, 'describe', ref);
@@ -113,6 +113,6 @@ function describePartition(
  * on another node's local disk cannot move, so clients can still be sent to that node.
  */
 function staysWithOtherNode(topic: Topic, owner: number, { storage, node }: RequestContext['services']): boolean {
-  if (owner === node.id || storage.isIsolated?.() !== true || storage.outlivesNode?.(topic) === true) return false;
-  return storage.nodes?.().some(({ id }) => id === owner) === true;
+  if (owner === node.id || !storage.isIsolated() || storage.outlivesNode(topic)) return false;
+  return storage.nodes().some(({ id }) => id === owner);
 }

@@ -19,7 +19,7 @@ export function confirmedOffsets({ services: { clock } }: RequestContext): Offse
   let hasTimedOut = false;
   return async (shard) => {
     const offsets = await shard.offsets();
-    const confirmed = shard.confirm?.();
+    const confirmed = shard.confirm();
     if (confirmed === undefined || (await settlesWithin(clock, hasTimedOut ? 0 : CONFIRM_TIMEOUT_MS, confirmed)))
       return offsets;
     hasTimedOut = true;

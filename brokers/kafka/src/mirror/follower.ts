@@ -174,11 +174,11 @@ export class Follower {
     let [from, batches] = [start, all];
     for (const [offset, aborted] of aborts) {
       const before = batches.filter((batch) => readHeader(batch).baseOffset < offset);
-      await this.#shard.copy?.(before, { from, end: offset, arrivals });
+      await this.#shard.copy(before, { from, end: offset, arrivals });
       await this.#context.mirrors.abort(this.#shard, new Set(aborted.map(({ producerId }) => producerId)));
       [from, batches] = [offset, batches.slice(before.length)];
     }
-    if (end > from) await this.#shard.copy?.(batches, { from, end, arrivals });
+    if (end > from) await this.#shard.copy(batches, { from, end, arrivals });
     const gaps = gapsIn(told)
       .map((gap) => ({ base: Math.max(gap.base, start), end: Math.min(gap.end, end) }))
       .filter((gap) => gap.base < gap.end);

@@ -77,7 +77,7 @@ async function checkAll(
     return Buffer.from(stamped.buffer, stamped.byteOffset, stamped.length);
   } catch (error) {
     if (isStorageError(error, 'BATCH_INVALID')) return invalidBatch(batch, error.message);
-    if (isStorageError(error) && error.retryable) shard.expectAgain?.(batch);
+    if (isStorageError(error) && error.retryable) shard.expectAgain(batch);
     const failed = failureOf(error, context.logger);
     return failed.error === 'INVALID_REQUEST' ? failure('INVALID_RECORD', failed.message) : failed;
   }

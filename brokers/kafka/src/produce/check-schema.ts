@@ -31,7 +31,7 @@ export function schemaCheckFor(batch: Buffer, shard: Shard, { services, principa
   return {
     check: (topic, records) =>
       services.schemas?.check(topic, records, principal)?.catch((error: unknown) => {
-        if (isStorageError(error) && error.retryable) shard.expectAgain?.(batch);
+        if (isStorageError(error) && error.retryable) shard.expectAgain(batch);
         throw error;
       }),
   };

@@ -32,7 +32,7 @@ export const describeProducers: Api = defineApi(describeProducersSchema, async (
 
 async function producersOf(shard: Shard) {
   if ((await shard.offsets()).committed > 0) await shard.own();
-  return (shard.producers?.() ?? []).map(({ producerId, producerEpoch, lastSequence, lastSeen, openFrom }) => ({
+  return shard.producers().map(({ producerId, producerEpoch, lastSequence, lastSeen, openFrom }) => ({
     producerId,
     producerEpoch,
     lastSequence,

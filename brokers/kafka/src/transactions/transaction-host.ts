@@ -163,7 +163,7 @@ export class TransactionHost {
     const links = linksOf(topicId, index);
     const end = { producerId, producerEpoch, outcome: outcomeOf(transaction), transaction: number };
     if (topic !== undefined) await storage.shard(topic, index).endTransaction({ ...end, ...(links && { links }) });
-    else if ((await storage.isDeleted?.(topicId)) === false)
+    else if (!(await storage.isDeleted(topicId)))
       throw new StorageError('TOPIC_UNKNOWN', `this node does not know topic ${topicId} yet`);
   }
 

@@ -45,7 +45,7 @@ async function abort(
   if (isCommit) return 'INVALID_REQUEST';
   try {
     await shard.own();
-    const [producer] = shard.producers?.(producerId) ?? [];
+    const [producer] = shard.producers(producerId);
     if (producer?.openFrom === undefined) return undefined;
     if (producer.producerEpoch !== producerEpoch) return 'INVALID_PRODUCER_EPOCH';
     const state = await context.services.transactions.fence(producer, shard);

@@ -114,7 +114,7 @@ export class Transactions {
     const { id, about, verdict } = due;
     const { topicId, topic } = about;
     // a node may see a half message before it learns of its topic
-    const isGone = ctx.storage.topicById(topicId) === undefined && (await ctx.storage.isDeleted?.(topicId)) !== false;
+    const isGone = ctx.storage.topicById(topicId) === undefined && (await ctx.storage.isDeleted(topicId));
     if (isGone) await ask(id, 'end', { id, topicId, outcome: 'drop' });
     else if (verdict === 'commit') {
       if ((await ask(id, 'end', { id, topicId, outcome: 'commit' })) === 'postponed')

@@ -27,7 +27,7 @@ export class AppendGuards {
 
 const MISSING_GUARD: AppendGuard = {
   admit(shard, [first]) {
-    if (first !== undefined) shard.expectAgain?.(first);
+    if (first !== undefined) shard.expectAgain(first);
     return Promise.reject(shard.unavailable ?? notStarted());
   },
   capacity: () => Promise.reject(notStarted()),

@@ -222,7 +222,7 @@ export class Series {
     for (const topic of topics) {
       const { name, id, overrides, settings, stored } = topic;
       const copies = indexesOf(topic).flatMap((index) => this.#copies.get(shardKey(id, index)) ?? []);
-      if (copies.some(({ problem }) => problem) && (await this.#options.storage.isDeleted?.(id))) continue;
+      if (copies.some(({ problem }) => problem) && (await this.#options.storage.isDeleted(id))) continue;
       const shards = copies.map((copy, shard) => {
         const { bounds, segments, savedAt, problem } = copy;
         live.set(shardKey(id, shard), copy);

@@ -18,7 +18,14 @@ const CALL_TIMEOUT_MS = 13_000;
 export function storeChecks(context: AdminContext, parts: NodeParts): () => Promise<RestoreCheck> {
   let request = (): Promise<RestoreCheck> => Promise.reject(notReady());
   const restoreCheck = (): Promise<RestoreCheck> => request();
-  const checker = (): number => Math.min(parts.nodeId, ...(context.storage().nodes?.() ?? []).map(({ id }) => id));
+  const checker = (): number =>
+    Math.min(
+      parts.nodeId,
+      ...context
+        .storage()
+        .nodes()
+        .map(({ id }) => id),
+    );
   context.reports.serve(context, { restoreCheck });
   parts.featureSteps.push({
     prepare(node) {

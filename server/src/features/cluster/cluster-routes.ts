@@ -54,7 +54,7 @@ export const feature: NodeFeature = (app, context, parts) => {
   clusterRoutes(app, context);
   addMetaMetrics(context.metrics, { member: context.member, clock: parts.machineClock });
   context.readiness.warningSources.push(() =>
-    (parts.readiness.storage?.cluster?.unconfirmed?.() ?? []).map((id) => ({
+    (parts.readiness.storage?.cluster?.unconfirmed() ?? []).map((id) => ({
       code: 'MEMBER_UNCONFIRMED',
       where: `node ${id}`,
       detail: `it has rejoined without its data, so a volume may have failed to mount. If it is on the right volume now, run: robust-server cluster confirm ${id}`,
@@ -183,7 +183,7 @@ function clusterRoutes(app: FastifyInstance, context: AdminContext): void {
       responses: { 204: 'done', 400: 'error' },
     }),
     async (request, reply) => {
-      await operator().confirm?.(idOf(request.params));
+      await operator().confirm(idOf(request.params));
       return reply.code(204).send();
     },
   );

@@ -25,7 +25,7 @@ export function addStoredMetrics(metrics: PrometheusMetrics, parts: StoredMetric
 
   async function read(): Promise<readonly TopicCost[] | undefined> {
     const storage = parts.storage();
-    if (storage?.storedOnOwnShards === undefined) return undefined;
+    if (storage === undefined) return undefined;
     try {
       const stored = await storage.storedOnOwnShards();
       const prices = storagePrices(parts.engines(), storage);

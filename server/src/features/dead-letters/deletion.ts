@@ -48,7 +48,7 @@ export async function eraseLetters(context: AdminContext, name: string, signal: 
   for (const topic of letterTopicsAmong([...storage.topics()])) {
     const sourceId = sourceIdOfLetterTopic(topic);
     // it has only letters of a topic that still exists
-    if (sourceId !== undefined && (await storage.isDeleted?.(sourceId)) !== true) continue;
+    if (sourceId !== undefined && !(await storage.isDeleted(sourceId))) continue;
     let hasOne = false;
     for (const shard of storage.shards(topic)) hasOne ||= await hasLetterWithRecordOf(name, shard, { clock, signal });
     if (hasOne && sourceId === undefined) others.push(topic.name);

@@ -191,8 +191,8 @@ export class EngineChanges {
   }
 
   async #refuseIfUsed(name: string, ignored?: string): Promise<void> {
-    const { added, common, storage } = this.#options;
-    const all = await usersOfInstance(common.meta, storage.policy ?? added.config.policy, name);
+    const { common, storage } = this.#options;
+    const all = await usersOfInstance(common.meta, storage.policy, name);
     const users = all.filter((user) => user !== ignored);
     if (users.length === 0) return;
     const more = users.length > MAX_NAMED_USERS ? ` and ${users.length - MAX_NAMED_USERS} more` : '';

@@ -141,7 +141,7 @@ async function ownLayout(
   { topicId, query }: { readonly topicId: string; readonly query: LayoutQuery },
 ): Promise<LayoutReport> {
   const topic = context.storage().topicById(topicId);
-  const report = topic && (await context.storage().layout?.(topic, query));
+  const report = topic && (await context.storage().layout(topic, query));
   if (report === undefined) throw notReady();
   return report;
 }

@@ -31,7 +31,7 @@ export function endsOf(ctx: Context, rules: RuleSet, next: RuleSet): Promise<Off
 export async function isEmptyBelow({ storage }: Context, ends: Offsets): Promise<boolean> {
   for (const [id, offsets] of Object.entries(ends)) {
     const topic = storage.topicById(id);
-    if (topic === undefined && (await storage.isDeleted?.(id)) === false) return false;
+    if (topic === undefined && !(await storage.isDeleted(id))) return false;
     for (const shard of topic === undefined ? [] : storage.shards(topic))
       if ((await shard.offsets()).logStart < (offsets[shard.index] ?? 0)) return false;
   }

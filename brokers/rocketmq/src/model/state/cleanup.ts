@@ -17,7 +17,7 @@ export async function runCleanup(
   const cleanUp = async (shard: number): Promise<void> => {
     for (const topicId of await host.request<readonly string[]>({ shard }, (to) => ({ type: 'topics', to }))) {
       // a topic that this node does not know may just be new
-      if (storage.topicById(topicId) !== undefined || (await storage.isDeleted?.(topicId)) !== true) continue;
+      if (storage.topicById(topicId) !== undefined || !(await storage.isDeleted(topicId))) continue;
       while (!(await host.request<boolean>({ shard }, (to) => ({ type: 'forgetTopic', topicId, to }))));
     }
   };
