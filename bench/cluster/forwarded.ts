@@ -56,7 +56,7 @@ async function main(): Promise<void> {
     const begin = { kind: 'join', at: `127.0.0.1:${port}`, tokenFile: join(folder, 'token') } as const;
     const { storage, stop } = await storageNode(join(folder, 'two'), [`meta.port=${own}`], { begin });
     const topic = await storage.createTopic('bench', { overrides: { shards: 2 } });
-    const nodes = storage.nodes().map(({ id }) => id);
+    const nodes = storage.placement.nodes().map(({ id }) => id);
     for (const [index, node] of nodes.entries()) await assignShard(storage, topic, index, node);
     await compare(storage.shards(topic));
     await stop();

@@ -113,7 +113,7 @@ async function metric(name: string): Promise<number> {
 
 async function storedBytes(): Promise<number> {
   const { storage } = node;
-  const instances = await storage.stored([await storage.internalTopic('__later')]);
+  const instances = await storage.placement.stored([await storage.internalTopic('__later')]);
   return instances.flatMap(({ shards }) => shards).reduce((sum, { bytes }) => sum + bytes, 0);
 }
 

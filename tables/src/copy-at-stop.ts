@@ -38,7 +38,7 @@ export async function copyAtStop(
     storage.shards(topic).filter(({ index }) => !isCluster || storage.ownerOf(topic, index).node === nodeId);
   // shards that move to another node would be unavailable meanwhile, and that node continues their table
   const stopsHere = (topic: Topic): boolean =>
-    !isCluster || (!storage.outlivesNode(topic) && ownShards(topic).length > 0);
+    !isCluster || (!storage.placement.outlivesNode(topic) && ownShards(topic).length > 0);
   const topics = [...storage.topics()].filter(({ settings }) => tableSettingsOf(settings) !== undefined);
   const volatile = new Set(topics.filter(({ settings }) => isVolatile(settings.engine)));
   // a topic that has changed its engine keeps its older segments where they are

@@ -117,7 +117,7 @@ export class Writers {
    */
   #writerRule(): (topicId: string) => boolean {
     const { storage } = this.#context;
-    const brokers = storage
+    const brokers = storage.placement
       .nodes()
       .filter((node) => hasRole(node, 'broker'))
       .map(({ id }) => id);

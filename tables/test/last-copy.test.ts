@@ -30,7 +30,7 @@ async function withBacklog(options = {}) {
 
 test.each([1, 2])('deleting a topic on node 1 first completes the table that node %i writes', async (id) => {
   const { storage, clock, removeWithin } = await withBacklog();
-  storage.nodes = () => [{ id, roles: ['broker'] }];
+  storage.placement.nodes = () => [{ id, roles: ['broker'] }];
   await clock.advance(1000);
   expect(await removeWithin(1000)).toEqual(['a', 'b', 'c']);
   expect(storage.topic('t')).toBeUndefined();
@@ -175,7 +175,7 @@ async function catchUpAtStop({ tables, clock }, plan = {}) {
 
 test('a stopping node completes the table of a volatile topic that another node writes', async () => {
   const world = await withBacklog();
-  world.storage.nodes = () => [{ id: 2, roles: ['broker'] }];
+  world.storage.placement.nodes = () => [{ id: 2, roles: ['broker'] }];
   await world.clock.advance(1000);
   expect(await catchUpAtStop(world)).toBeLessThan(100);
   expect(world.store.values('t')).toEqual(['a', 'b', 'c']);
@@ -188,7 +188,7 @@ test.each([
 ])('if the store hangs, a %s topic delays the stop by %i ms', async (kind, ms) => {
   const world = await withBacklog();
   world.store.before = hang;
-  world.storage.outlivesNode = () => kind === 'replicated';
+  world.storage.placement.outlivesNode = () => kind === 'replicated';
   expect(await catchUpAtStop(world, { isVolatile: () => kind === 'volatile' })).toBe(ms);
 });
 
@@ -196,7 +196,7 @@ test('a stop copies the records that a topic has left on a volatile engine', asy
   const world = await withBacklog();
   const topic = world.storage.topic('t');
   world.storage.topics = () => [{ ...topic, settings: { ...topic.settings, engine: 'journal' } }];
-  world.storage.outlivesNode = () => true;
+  world.storage.placement.outlivesNode = () => true;
   await catchUpAtStop(world, { isVolatile: (instance) => instance === 'memory' });
   expect(world.store.values('t')).toEqual(['a', 'b', 'c']);
 });

@@ -16,6 +16,7 @@ import {
   type ShardRead,
   type StorageAdapter,
   StorageError,
+  type StoragePlacement,
   type StoredOnInstance,
   type Topic,
   type TopicEvent,
@@ -51,6 +52,21 @@ export class FakeStorage implements StorageAdapter {
   readonly #watchers = new Set<(event: TopicEvent) => void>();
   readonly #waiting = new Set<() => void>();
   #producerId = 1000;
+
+  /** A standalone node with one engine. */
+  readonly placement: StoragePlacement = {
+    nodes: () => [],
+    isIsolated: () => false,
+    hasFormat: () => true,
+    outlivesNode: () => false,
+    replicationOf: () => ({ brokers: [1], copies: 1, healthyCopies: 1 }),
+    maxBatchBytes: () => Number.MAX_SAFE_INTEGER,
+    isVolatile: () => false,
+    isArchived: () => false,
+    isFull: () => false,
+    stored: async (topics) => this.#stored(topics),
+    storedOnOwnShards: async () => this.#stored([...this.topics()]),
+  };
 
   /** Number of callers currently waiting for records. */
   get waiting(): number {
@@ -184,7 +200,7 @@ export class FakeStorage implements StorageAdapter {
     return () => {};
   }
 
-  async stored(topics: readonly Topic[]): Promise<readonly StoredOnInstance[]> {
+  #stored(topics: readonly Topic[]): readonly StoredOnInstance[] {
     const bytes = (shard: FakeShard): number => shard.batches.reduce((sum, batch) => sum + batch.length, 0);
     const shards = topics.flatMap((topic) =>
       this.shards(topic).map((shard) => ({ topic, shard: shard.index, bytes: bytes(shard) })),

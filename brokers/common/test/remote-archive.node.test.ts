@@ -38,7 +38,7 @@ it("a queue passes the hung archive of another node's shard", async () => {
   };
   expect(await receive()).toEqual([]);
   const owner = await nodes.start(2, { more });
-  await eventually(() => storage.nodes()).toHaveLength(2);
+  await eventually(() => storage.placement.nodes()).toHaveLength(2);
   for (const shard of shards) {
     await storage.moveShard(topic, shard.index, 2);
     await eventually(() => shard.owner).toBe(2);

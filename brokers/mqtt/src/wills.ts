@@ -59,7 +59,7 @@ export class Wills {
   /** The owner publishes the wills of an isolated node anyway, and only it can store AMQP's copies atomically. */
   #needsOwner(will: Message, principal: Principal | undefined): Promise<boolean> | boolean | undefined {
     if (this.isStopping) return false;
-    return this.#storage.isIsolated() || (principal && this.#publishing.hasCopies?.(will, principal));
+    return this.#storage.placement.isIsolated() || (principal && this.#publishing.hasCopies?.(will, principal));
   }
 
   /**

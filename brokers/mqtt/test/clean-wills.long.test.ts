@@ -62,7 +62,7 @@ test.each([true, false])('an isolated node does not repeat a will (published mea
   const healed = Promise.withResolvers();
   const { call } = two.link;
   two.link.call = (...request) => healed.promise.then(() => call(...request));
-  vi.spyOn(two.storage, 'isIsolated').mockReturnValue(true);
+  vi.spyOn(two.storage.placement, 'isIsolated').mockReturnValue(true);
   expect(await peer.next()).toMatchObject({ cmd: 'disconnect' });
   if (isLong) await Peer.connect(one.port, 'gone', { properties: { sessionExpiryInterval: 600 } });
   healed.resolve();

@@ -20,7 +20,7 @@ afterEach(async () => {
 async function startNodes(count, settings = {}) {
   const nodes = [];
   for (let id = 1; id <= count; id++) nodes.push(await cluster.start(id, { settings }));
-  await expect.poll(() => nodes.every(({ storage }) => storage.nodes().length === count)).toBe(true);
+  await expect.poll(() => nodes.every(({ storage }) => storage.placement.nodes().length === count)).toBe(true);
   return nodes;
 }
 
@@ -119,8 +119,8 @@ test('the clients of a node that was wrongly presumed dead are reported as conne
   const watcher = await watchEvents(owner.port);
   await Peer.connect(other.port, 'c');
   await expect.poll(() => presenceOf(owner.storage, 'c')).toEqual(['c@2 connected']);
-  const alone = owner.storage.nodes().filter(({ id }) => id === owner.id);
-  vi.spyOn(owner.storage, 'nodes').mockReturnValue(alone);
+  const alone = owner.storage.placement.nodes().filter(({ id }) => id === owner.id);
+  vi.spyOn(owner.storage.placement, 'nodes').mockReturnValue(alone);
   const expected = ['c@2 connected', 'c@2 node_down', 'c@2 connected'];
   expect(await watcher.take(3)).toEqual(expected);
   expect(await presenceOf(owner.storage, 'c')).toEqual(expected);

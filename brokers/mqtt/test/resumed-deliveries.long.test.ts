@@ -106,7 +106,7 @@ describe.each([true, false])('after a kill (single node: %s), QoS 2', (isAlone) 
 
 test.each([0, 600])('a member with session expiry %i gets no QoS 2 message again in a failover', async (expiry) => {
   const nodes = [await cluster.start(1), await cluster.start(2), await cluster.start(3)];
-  for (const { storage } of nodes) await expect.poll(() => storage.nodes().length).toBe(3);
+  for (const { storage } of nodes) await expect.poll(() => storage.placement.nodes().length).toBe(3);
   const member = await join(nodes[0], 'member', SHARED, { sessionExpiryInterval: expiry });
   await publish(nodes[0], texts(0, 20));
   expect(await complete(member, 20)).toEqual(texts(0, 20));

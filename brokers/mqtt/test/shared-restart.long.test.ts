@@ -148,7 +148,7 @@ describe('in a rolling restart, a shared subscription', () => {
   async function startNodes() {
     const nodes = [];
     for (const id of [1, 2, 3]) nodes.push(await cluster.start(id));
-    for (const { storage } of nodes) await expect.poll(() => storage.nodes().length).toBe(3);
+    for (const { storage } of nodes) await expect.poll(() => storage.placement.nodes().length).toBe(3);
     return nodes;
   }
 

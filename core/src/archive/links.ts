@@ -31,7 +31,7 @@ export async function linkParticipants(
   const archived = Object.entries(partitions).flatMap(([topicId, shards]) => {
     const topic = storage.topicById(topicId);
     // a topic that this node does not know yet may be archived
-    if (topic !== undefined && !storage.isArchived(topic)) return [];
+    if (topic !== undefined && !storage.placement.isArchived(topic)) return [];
     return shards.map((shard) => ({ topicId, topic, shard }));
   });
   if (archived.length < 2) return linksIn(archived.map(({ topicId, shard }) => ({ topicId, shard, end: UNKNOWN_END })));

@@ -1,10 +1,11 @@
 /** Cluster status and node operations for operators. Any node can serve these calls. */
-import type { ClusterNode } from '../adapter.ts';
+
 import { type Impairment, type NodeTraits, traitsOf } from '../broker/roles.ts';
 import type { DiskUse } from '../engine.ts';
 import { readDisposableIds } from '../membership/disposable-rows.ts';
 import { CONTROLLER_KEY, controllerCodec } from '../membership/rows.ts';
 import type { Meta } from '../meta/port.ts';
+import type { ClusterNode } from '../placement.ts';
 import { Pace } from '../runtime/async/pace.ts';
 import { isStorageError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/world.ts';

@@ -1,6 +1,6 @@
-import type { TopicReplication } from '../adapter.ts';
 import { countMachines, hasRole, type RegisteredNode } from '../broker/roles.ts';
 import type { EngineInstance } from '../engine/instance.ts';
+import type { TopicReplication } from '../placement.ts';
 import type { Topic } from '../topic.ts';
 import { isHealthy } from './quorums.ts';
 

@@ -1,5 +1,5 @@
 /** This node's view of the other nodes and of shard ownership. It follows Meta and lags by the delay of a watch. */
-import type { ClusterNode } from '../adapter.ts';
+
 import {
   hasRole,
   type Impairment,
@@ -12,6 +12,7 @@ import type { EngineInstance } from '../engine/instance.ts';
 import { type FollowedRow, FollowedRows } from '../meta/followed-rows.ts';
 import type { Meta, MetaGuard } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
+import type { ClusterNode } from '../placement.ts';
 import type { Clock, Logger, Random } from '../runtime/world.ts';
 import { instancesOf } from '../settings/tiers.ts';
 import type { Topic } from '../topic.ts';

@@ -13,9 +13,10 @@
  *     drop/<id>/<segment or topic>   what that node should delete from its disk
  *     drop/controller/<segment>      what the controller should delete from shared storage
  */
-import type { ClusterNode } from '../adapter.ts';
+
 import type { Impairment, NodeTraits } from '../broker/roles.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
+import type { ClusterNode } from '../placement.ts';
 import { announcedFormat } from './stored/format-1.ts';
 
 export interface ClusterRow {

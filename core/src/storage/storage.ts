@@ -2,14 +2,11 @@ import type {
   AlterTopicOptions,
   AppendCapacity,
   AppendGuard,
-  ClusterNode,
   CreateTopicOptions,
   ShardFollower,
   ShardOwner,
   StorageAdapter,
-  StoredOnInstance,
   TopicEvent,
-  TopicReplication,
 } from '../adapter.ts';
 import { Manifests } from '../archive/manifests.ts';
 import { UNLISTED_COPY_PIN } from '../archive/moves/moved-sources.ts';
@@ -25,7 +22,6 @@ import { handOverInBatches } from '../cluster/batch-handover.ts';
 import { ClusterClock } from '../cluster/cluster-clock.ts';
 import type { ClusterOperator } from '../cluster/operator.ts';
 import { Shards } from '../cluster/shards.ts';
-import { topicReplication } from '../cluster/topic-replication.ts';
 import { type Position, type WaitOptions, waitForAny } from '../cluster/wait-for-any.ts';
 import { localNodeProblems } from '../cluster/warnings.ts';
 import type { EngineInstance } from '../engine/instance.ts';
@@ -37,6 +33,7 @@ import { nodesLacking } from '../membership/engines-everywhere.ts';
 import { notOwner } from '../membership/errors.ts';
 import { FORMAT } from '../membership/format.ts';
 import { Mirrors } from '../mirror/mirrors.ts';
+import type { StoragePlacement } from '../placement.ts';
 import { Pace } from '../runtime/async/pace.ts';
 import { sleep } from '../runtime/async/sleep.ts';
 import { settlesWithin } from '../runtime/async/timeout.ts';
@@ -46,7 +43,6 @@ import type { Timer } from '../runtime/world.ts';
 import { type DeleteOptions, Holds } from '../settings/hold.ts';
 import { policyFor, type TopicPolicy, type TopicRule } from '../settings/policy.ts';
 import { ruleOf } from '../settings/settings.ts';
-import { instancesOf, maxBatchBytesOf } from '../settings/tiers.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
 import type { LogEnvironment } from '../shard/log-parts.ts';
@@ -77,6 +73,7 @@ import type { InternalStorage, MoveOptions, PolicyOptions, Storage } from './int
 import { layoutOf } from './layout/layout-of.ts';
 import type { LayoutQuery, LayoutReport } from './layout/report.ts';
 import { registerStorageGauges } from './metrics.ts';
+import { NodePlacement } from './placement.ts';
 import { StoragePolicy } from './policy.ts';
 import { type PauseRequest, type PauseResponse, SnapshotPause } from './snapshot-pause.ts';
 import { storageStatus } from './status.ts';
@@ -121,6 +118,7 @@ export async function openInternalStorage(options: StorageOptions & LeaseContext
 
 class NodeStorage implements InternalStorage {
   readonly services: SharedServices = new SharedServices();
+  readonly placement: StoragePlacement;
   readonly holds: Holds;
   readonly #environment: LogEnvironment;
   readonly #pause: SnapshotPause;
@@ -128,14 +126,12 @@ class NodeStorage implements InternalStorage {
   readonly #table: TopicTable;
   readonly #producerIds: ProducerIds;
   readonly #shards: Shards;
-  readonly #stored: StoredBytes;
   readonly #manifests: Manifests;
   readonly #changes: TopicChanges;
   #losses: LossAcceptance | undefined;
   readonly #background: Background;
   readonly #cluster: StorageCluster;
   readonly #policies: StoragePolicy;
-  readonly #format: () => number;
   #isStarted = false;
   #draining = false;
   #scanTimer: Timer | undefined;
@@ -143,7 +139,6 @@ class NodeStorage implements InternalStorage {
   constructor(options: StorageOptions & LeaseContext, cluster: Cluster | undefined) {
     const clock = options.clock instanceof ClusterClock ? options.clock : new ClusterClock(options.clock);
     this.#pause = new SnapshotPause(options.clock);
-    this.#format = options.format ?? (() => FORMAT);
     this.#environment = shardEnvironment(options, {
       clock,
       cluster,
@@ -183,7 +178,12 @@ class NodeStorage implements InternalStorage {
       () => this.services.get(Mirrors)?.hasSources === true,
     );
     this.#shards = new Shards(this.#environment, this.#table, () => this.#producerIds.next());
-    this.#stored = new StoredBytes(this.#environment, (id, index) => this.#shards.log(id, index));
+    this.placement = new NodePlacement(this.#environment, {
+      table: this.#table,
+      stored: new StoredBytes(this.#environment, (id, index) => this.#shards.log(id, index)),
+      format: options.format ?? (() => FORMAT),
+      isIsolated: () => this.#cluster.isIsolated(),
+    });
     const { manifestIntervalMs } = this.#environment.tuning;
     this.#manifests = new Manifests({
       ...options,
@@ -318,7 +318,7 @@ class NodeStorage implements InternalStorage {
     // apply the change before returning, so that all later appends follow it
     await Promise.all(this.#shards.logsOf(topic.id).map((log) => log.updateTopic(topic)));
     // unopened shards may have segments that now belong on another instance; #topicChanged scans archived topics
-    if (!this.isArchived(topic)) this.#background.runFor('scan', topic.id);
+    if (!this.placement.isArchived(topic)) this.#background.runFor('scan', topic.id);
     await this.#manifests.waitUntilListed(topic);
     return topic;
   }
@@ -350,33 +350,12 @@ class NodeStorage implements InternalStorage {
     return this.#table.withSameFlatName(name);
   }
 
-  isFull({ settings }: Topic): boolean {
-    return this.#environment.engines.get(settings.engine)?.health.status === 'full';
-  }
-
   guardAppends(topic: Topic, guard: AppendGuard): () => void {
     return this.#environment.guards.add(topic, guard);
   }
 
   appendCapacity(topic: Topic): Promise<AppendCapacity> | undefined {
     return this.#environment.guards.of(topic)?.capacity();
-  }
-
-  outlivesNode({ settings }: Topic): boolean {
-    const { engines, cluster } = this.#environment;
-    const { placement, durability } = engines.get(settings.engine)?.capabilities ?? {};
-    // the quorum of a single node is its own disk
-    return placement === 'cluster' && (durability !== 'quorum' || cluster !== undefined);
-  }
-
-  maxBatchBytes({ settings }: Topic): number {
-    return maxBatchBytesOf(settings, this.#environment.engines);
-  }
-
-  replicationOf(topic: Pick<Topic, 'settings'>): TopicReplication {
-    const { engines, cluster, nodeId } = this.#environment;
-    const nodes = cluster?.registered() ?? [{ id: nodeId, isUp: true, isDraining: false }];
-    return topicReplication(topic, engines.get(topic.settings.engine), nodes);
   }
 
   async isDeleted(topicId: string): Promise<boolean> {
@@ -388,21 +367,8 @@ class NodeStorage implements InternalStorage {
   }
 
   /** @internal */
-  isArchived({ settings }: Topic): boolean {
-    return instancesOf(settings).some((name) => {
-      const instance = this.#environment.engines.get(name);
-      // this node may have failed to open the instance
-      return instance === undefined || instance.engine.shelf !== undefined;
-    });
-  }
-
-  /** @internal */
   noteLinkedTopics(producerId: number, topicIds: readonly string[]): void {
     this.#manifests.linked.committed(producerId, topicIds);
-  }
-
-  isVolatile({ settings }: Topic): boolean {
-    return this.#environment.engines.get(settings.engine)?.capabilities.durability === 'none';
   }
 
   topics(): Iterable<Topic> {
@@ -475,14 +441,6 @@ class NodeStorage implements InternalStorage {
 
   follow(topic: Topic, on: ShardFollower): () => void {
     return this.#shards.follow(topic, on);
-  }
-
-  stored(topics: readonly Topic[]): Promise<readonly StoredOnInstance[]> {
-    return this.#stored.ofTopics(topics);
-  }
-
-  storedOnOwnShards(): Promise<readonly StoredOnInstance[]> {
-    return this.#stored.ofOwnShards([...this.topics()]);
   }
 
   allocateProducerId(): Promise<number> {
@@ -559,18 +517,6 @@ class NodeStorage implements InternalStorage {
     // an unconfigured engine may no longer be needed
     if (this.#background.absent.size > 0) this.#background.run('scan');
     return lostRanges;
-  }
-
-  nodes(): readonly ClusterNode[] {
-    return this.#environment.cluster?.living() ?? [];
-  }
-
-  isIsolated(): boolean {
-    return this.#cluster.isIsolated();
-  }
-
-  hasFormat(format: number): boolean {
-    return this.#format() >= format;
   }
 
   announce(listeners: readonly Listener[], mappedTopics?: ReadonlyMap<string, number>): Promise<void> {
@@ -680,7 +626,7 @@ class NodeStorage implements InternalStorage {
     } else {
       this.#background.scans.add(id);
       // unopened shards cannot wait for the next periodic scan, and this node may not know that their store is full
-      const mayFreeStore = event.type === 'altered' && this.isArchived(event.topic);
+      const mayFreeStore = event.type === 'altered' && this.placement.isArchived(event.topic);
       if (this.#isStarted && (mayFreeStore || event.topic.settings.archive.within !== undefined))
         this.#background.runFor('scan', id);
       this.#cluster.member?.scheduleAssignment(id);

@@ -1,8 +1,8 @@
 /** Computes the bytes of each shard on each engine instance from the chains in Meta, without opening any shard. */
 
-import type { StoredOnInstance } from '../adapter.ts';
 import { type SegmentRow, segmentCodec } from '../chain/chain.ts';
 import { pagesOf } from '../meta/rows-of.ts';
+import type { StoredOnInstance } from '../placement.ts';
 import { Pace } from '../runtime/async/pace.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';

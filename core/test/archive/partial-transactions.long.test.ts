@@ -249,7 +249,8 @@ it('reports a transaction if no remaining marker names its lost shard', async ()
 function storageWith(offsets) {
   return {
     topicById: (id) => ({ id, shards: 50_000 }),
-    isArchived: ({ id }) => id !== 'local',
+    placement: { isArchived: ({ id }) => id !== 'local' },
+    noteLinkedTopics() {},
     shard: (_, at) => ({ offsets: () => offsets(at) }),
   };
 }

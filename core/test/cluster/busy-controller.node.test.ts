@@ -32,7 +32,7 @@ test('new topics are spread evenly without a full round for each one', async () 
   onTestFinished(() => nodes.close());
   const { storage } = await nodes.start(1);
   await nodes.start(2);
-  await expect.poll(() => storage.nodes().length, { timeout: 10_000 }).toBe(2);
+  await expect.poll(() => storage.placement.nodes().length, { timeout: 10_000 }).toBe(2);
   const rounds = vi.spyOn(Controller.prototype, 'round');
   const started = performance.now();
   onTestFinished(() => void vi.restoreAllMocks());

@@ -49,7 +49,7 @@ it('a local copy of an archived segment counts as stored while it is kept', asyn
   const topic = await storage.createTopic('t', { overrides: { engine: 'disk', segment: { ms: 100 }, archive } });
   await storage.shard(topic, 0).append([batch(['x'])]);
   const bytesOn = async (name) =>
-    (await storage.stored([topic])).find(({ instance }) => instance === name).shards[0]?.bytes;
+    (await storage.placement.stored([topic])).find(({ instance }) => instance === name).shards[0]?.bytes;
   await expect.poll(() => bytesOn('bucket'), POLL_OPTIONS).toBeGreaterThan(0);
   expect(await bytesOn('disk')).toBe(await bytesOn('bucket'));
 });

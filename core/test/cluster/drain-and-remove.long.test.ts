@@ -231,15 +231,15 @@ it('an impaired node keeps the shards on its own disk and reports why it is not 
     expect(at(2).status()).toMatchObject({ ready: false, problems: [{ code: 'NODE_IMPAIRED' }] });
     expect(warningCodes(at(1))).toEqual(['NODE_IMPAIRED', 'NO_REDUNDANCY']);
     expect(metric(1, 'robust_cluster_nodes_impaired')).toBe(1);
-    expect(at(2).isIsolated()).toBe(false);
+    expect(at(2).placement.isIsolated()).toBe(false);
   }));
 
 it('no node is isolated while Meta is down for all of them', () =>
   withNodes(3, async ({ cluster, at }) => {
     for (const machine of cluster.machines.values()) machine.isCutOffFromMeta = true;
     await cluster.pause(15_000);
-    expect(cluster.ids.map((node) => at(node).isIsolated())).toEqual([false, false, false]);
+    expect(cluster.ids.map((node) => at(node).placement.isIsolated())).toEqual([false, false, false]);
     for (const node of [1, 2]) cluster.machines.get(node).isCutOffFromMeta = false;
     await cluster.pause(4000);
-    expect(cluster.ids.map((node) => at(node).isIsolated())).toEqual([false, false, true]);
+    expect(cluster.ids.map((node) => at(node).placement.isIsolated())).toEqual([false, false, true]);
   }));

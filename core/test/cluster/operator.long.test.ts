@@ -17,7 +17,7 @@ function eventually(probe) {
 
 async function startTwoNodes() {
   const [one, other] = [await nodes.start(1), await nodes.start(2)];
-  await eventually(() => one.storage.nodes().length).toBe(2);
+  await eventually(() => one.storage.placement.nodes().length).toBe(2);
   return [one.storage, other.storage];
 }
 
@@ -76,7 +76,7 @@ describe('Operating a cluster', () => {
     };
     const { storage } = await nodes.start(1);
     await nodes.start(2, { more: [['copies', await openEngine({ ...replicated, name: 'copies', open }, nodes.meta)]] });
-    await eventually(() => storage.nodes().length).toBe(2);
+    await eventually(() => storage.placement.nodes().length).toBe(2);
     const topic = await storage.createTopic('t', { overrides: { shards: 20 } });
     await eventually(() => new Set(owners(storage, topic)).size).toBe(2);
     report({ status: 'full', detail: 'no space' });
@@ -89,7 +89,7 @@ describe('Operating a cluster', () => {
     const one = await nodes.start(1);
     const topic = await one.storage.createTopic('t', { overrides: { shards: 20 } });
     await nodes.start(2);
-    await eventually(() => one.storage.nodes().length).toBe(2);
+    await eventually(() => one.storage.placement.nodes().length).toBe(2);
     expect(await one.storage.cluster.balance()).toBe(10);
     await eventually(() => owners(one.storage, topic).filter((node) => node === 2).length).toBe(10);
     expect(await one.storage.cluster.balance()).toBe(0);

@@ -51,7 +51,7 @@ describe('Two nodes that share a Meta', () => {
     const two = await nodes.start(2);
     await eventually(() => two.storage.topic('t')).toBeDefined();
     await one.storage.ownShard(topic, 0).append([batch(['a'])]);
-    await eventually(() => one.storage.nodes().length).toBe(2);
+    await eventually(() => one.storage.placement.nodes().length).toBe(2);
     watch.hold();
     await one.storage.moveShard(topic, 0, 2);
     await eventually(() => two.storage.ownerOf(topic, 0).node).toBe(2);

@@ -54,7 +54,7 @@ describe('Roles and zones', () => {
     const { storage } = await nodes.start(1, { traits: { roles: ['meta'] } });
     await expect.poll(() => storage.status().warnings, POLL_OPTIONS).toMatchObject([{ code: 'ROLE_MISSING' }]);
     await nodes.start(3, { traits: { roles: ['meta'] } });
-    await expect.poll(() => storage.nodes(), POLL_OPTIONS).toHaveLength(2);
+    await expect.poll(() => storage.placement.nodes(), POLL_OPTIONS).toHaveLength(2);
     expect(storage.status().warnings).toMatchObject([{ code: 'ROLE_MISSING' }]);
     await nodes.start(2, { traits: { roles: ['broker'] } });
     expect(new Set(await ownersOf(storage, 't', 20))).toEqual(new Set([2]));
@@ -77,7 +77,7 @@ describe('Roles and zones', () => {
     const zones = { 1: 'a', 2: 'a', 3: 'a', 4: 'b' };
     const { storage } = await nodes.start(1, { traits: { zone: 'a' } });
     for (const id of [2, 3, 4]) await nodes.start(id, { traits: { zone: zones[id] } });
-    await expect.poll(() => storage.nodes().length, POLL_OPTIONS).toBe(4);
+    await expect.poll(() => storage.placement.nodes().length, POLL_OPTIONS).toBe(4);
     for (const name of ['x', 'y', 'z'])
       expect((await ownersOf(storage, name, 2)).map((node) => zones[node]).sort()).toEqual(['a', 'b']);
     await ownersOf(storage, 'wide', 100);
@@ -96,7 +96,7 @@ describe('Each zone gets its share of a topic', () => {
     await ownersOf(storage, 'single', 1);
     await Promise.all(storage.shards(pinned).map((shard) => shard.append([batch(['a'])])));
     for (const id of [2, 3]) await start(id);
-    await expect.poll(() => storage.nodes().length, POLL_OPTIONS).toBe(3);
+    await expect.poll(() => storage.placement.nodes().length, POLL_OPTIONS).toBe(3);
     expect((await ownersOf(storage, 't', 6)).sort()).toEqual([1, 1, 2, 2, 3, 3]);
     // only the topic with one shard moves
     expect(await storage.cluster.balance()).toBe(1);
@@ -105,10 +105,10 @@ describe('Each zone gets its share of a topic', () => {
   it('when it joins later, although no node is overloaded', async () => {
     const { storage } = await start(1);
     await start(2);
-    await expect.poll(() => storage.nodes().length, POLL_OPTIONS).toBe(2);
+    await expect.poll(() => storage.placement.nodes().length, POLL_OPTIONS).toBe(2);
     await ownersOf(storage, 't', 6);
     await start(3);
-    await expect.poll(() => storage.nodes().length, POLL_OPTIONS).toBe(3);
+    await expect.poll(() => storage.placement.nodes().length, POLL_OPTIONS).toBe(3);
     expect(await storage.cluster.balance()).toBe(2);
     const owners = () => Array.from({ length: 6 }, (_, index) => storage.ownerOf(storage.topic('t'), index).node);
     await expect.poll(() => owners().sort(), POLL_OPTIONS).toEqual([1, 1, 2, 2, 3, 3]);

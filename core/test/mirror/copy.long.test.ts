@@ -107,7 +107,10 @@ test("only the engine's size limit applies, and damaged, old or overlapping batc
     [at(3, 'd'), at(2, 'c')],
   ])
     await failsWith('BATCH_INVALID', shard.copy(batches, { from: 2 }));
-  await failsWith('BATCH_TOO_LARGE', shard.copy([at(2, [Buffer.alloc(storage.maxBatchBytes(topic))])], { from: 2 }));
+  await failsWith(
+    'BATCH_TOO_LARGE',
+    shard.copy([at(2, [Buffer.alloc(storage.placement.maxBatchBytes(topic))])], { from: 2 }),
+  );
   expect(await committedOf(shard)).toBe('0:a 1:b');
 });
 

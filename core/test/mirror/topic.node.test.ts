@@ -49,7 +49,7 @@ test('concurrent changes all apply, and a stopped mirror copies nothing until it
     mirrors.stop(topic, { cause: 'truncated', message: 'm' }),
     mirrors.update(topic, { shards: 3, settings: { maxMessageBytes: 2 ** 31 } }),
   ]);
-  expect(shard.topic.settings).toMatchObject({ shards: 3, maxMessageBytes: storage.maxBatchBytes(topic) });
+  expect(shard.topic.settings).toMatchObject({ shards: 3, maxMessageBytes: storage.placement.maxBatchBytes(topic) });
   await failsWith('TOPIC_INVALID', shard.copy([at(0, 'a')], { from: 0 }));
   await mirrors.resume(topic);
   await shard.copy([at(0, 'a')], { from: 0 });

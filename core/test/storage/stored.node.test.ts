@@ -27,7 +27,7 @@ it.each([1, 30])(
     await writer.storage.alterTopic('t', { engine: 'other', shards: 2 });
     const more = batch(['and there']);
     await shard.append([more]);
-    expect(sizes(await writer.storage.stored([writer.storage.topic('t')]))).toEqual({
+    expect(sizes(await writer.storage.placement.stored([writer.storage.topic('t')]))).toEqual({
       memory: [['t', 0, record.length]],
       other: [
         ['t', 0, more.length],
@@ -41,7 +41,7 @@ it.each([1, 30])(
     nodes.push(reader);
     const topics = [reader.storage.topic('t')];
     for (let i = 1; i < count; i++) topics.push(await reader.storage.createTopic(`t${i}`));
-    const { memory, other } = sizes(await reader.storage.stored(topics));
+    const { memory, other } = sizes(await reader.storage.placement.stored(topics));
     expect([...memory, ...other].filter(([, , bytes]) => bytes > 0)).toEqual([
       ['t', 0, record.length],
       ['t', 0, more.length],
@@ -59,10 +59,10 @@ it('the bytes of own shards are read from Meta once, and from memory while a sha
 
   const { storage, meta, close } = await openNode({ meta: writer.meta, engines: writer.engines });
   nodes.push({ close });
-  expect(sizes(await storage.storedOnOwnShards())).toEqual({ memory: [['t', 0, record.length]] });
+  expect(sizes(await storage.placement.storedOnOwnShards())).toEqual({ memory: [['t', 0, record.length]] });
   const list = vi.spyOn(meta, 'list');
-  expect(sizes(await storage.storedOnOwnShards())).toEqual({ memory: [['t', 0, record.length]] });
+  expect(sizes(await storage.placement.storedOnOwnShards())).toEqual({ memory: [['t', 0, record.length]] });
   expect(list).not.toHaveBeenCalled();
   await (await shardOf(storage, 't')).append([record]);
-  expect(sizes(await storage.storedOnOwnShards())).toEqual({ memory: [['t', 0, 2 * record.length]] });
+  expect(sizes(await storage.placement.storedOnOwnShards())).toEqual({ memory: [['t', 0, 2 * record.length]] });
 });

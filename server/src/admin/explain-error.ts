@@ -28,8 +28,8 @@ export function explainError(error: unknown, request: FastifyRequest, readiness:
 
 /** An isolated node cannot know which nodes are up. */
 export function lacksBrokers(storage: Storage): boolean {
-  if (storage.cluster === undefined || storage.isIsolated()) return false;
-  return !storage.nodes().some((node) => hasRole(node, 'broker'));
+  if (storage.cluster === undefined || storage.placement.isIsolated()) return false;
+  return !storage.placement.nodes().some((node) => hasRole(node, 'broker'));
 }
 
 export function noBrokerError(code: RobustError['code'] = 'NODE_DOWN'): RobustError {

@@ -51,7 +51,7 @@ export async function openLinks(
   const { node, secret, tokenFile, clock, random, logger, metrics, isRunning } = world;
   let storage: Storage | undefined;
   let early: FollowedRows<Address> | undefined;
-  const find = (other: number): ClusterNode | undefined => storage?.nodes().find(({ id }) => id === other);
+  const find = (other: number): ClusterNode | undefined => storage?.placement.nodes().find(({ id }) => id === other);
   const peerCheck = tokenFile === undefined ? undefined : await incarnationCheck(node.id, secret, tokenFile);
   const refused = new RefusedPeers(clock);
   const files = tls && loadTlsFiles(tls, 'cluster.tls');
@@ -93,7 +93,8 @@ export async function openLinks(
       let peer = peers.get(other);
       if (peer === undefined) {
         // forget the nodes that have left, since disposable brokers never return
-        for (const known of peers.keys()) if (!storage?.nodes().some(({ id }) => id === known)) peers.delete(known);
+        for (const known of peers.keys())
+          if (!storage?.placement.nodes().some(({ id }) => id === known)) peers.delete(known);
         peer = new RemotePeer(nodes, other);
         peers.set(other, peer);
       }

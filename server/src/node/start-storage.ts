@@ -154,7 +154,7 @@ export async function serveStorage(
   if (links !== undefined) {
     const { listener, nodes } = links;
     links.serve(storage);
-    reports.join({ nodes, node: nodeId, up: () => storage.nodes() });
+    reports.join({ nodes, node: nodeId, up: () => storage.placement.nodes() });
     // announce this node's cluster port now, because brokers call other nodes while they open
     await steps.run('the other nodes', () => storage.announce([listener]));
   }

@@ -26,7 +26,7 @@ test('sources that all hang delay a scrape by 5 s in total, and a healthy disk i
   for (const name of ['hung', 'healthy']) engines.push({ name, dir: name, config: {}, definition, source });
   addQueueMetrics(metrics, { sample: never }, clock);
   addMetaMetrics(metrics, { member: () => ({ status: never }), clock });
-  addStoredMetrics(metrics, { storage: () => ({ storedOnOwnShards: never }), clock });
+  addStoredMetrics(metrics, { storage: () => ({ placement: { storedOnOwnShards: never } }), clock });
   const answered = vi.fn();
   void metrics.text().then(answered);
   await clock.advance(5000);

@@ -34,7 +34,7 @@ describe('a single node', () => {
       expect(await formatFile(folder, '1')).toBe('robustmq data 1');
       const node = await start(1);
       expect(await formatFile(folder, '1')).toBe('robustmq data 2');
-      expect([node.storage.hasFormat(2), node.storage.hasFormat(3)]).toEqual([true, false]);
+      expect([node.storage.placement.hasFormat(2), node.storage.placement.hasFormat(3)]).toEqual([true, false]);
       expect((await command(['status'], { node })).out).toMatch(/^format +2$/m);
       expect(await (await fetch(`${urlOf(node)}/metrics`)).text()).toMatch(/^robust_format\S* 2$/m);
     }));
@@ -56,7 +56,7 @@ describe('a cluster', () => {
       await putNode(meta, 1_000_000, { ...FORMAT_1, state: 'down', isDisposable: true });
       const [one, two] = [await start(1), await start(2)];
       await expect.poll(() => one.status().format, POLL).toEqual({ current: 1, highest: 2, waitsFor: [9] });
-      expect(one.storage.hasFormat(2)).toBe(false);
+      expect(one.storage.placement.hasFormat(2)).toBe(false);
       expect(outdated(one)).toMatchObject([{ where: 'node 9', detail: expect.stringContaining('cluster remove 9') }]);
       const { out } = await command(['cluster', 'status'], { node: one });
       expect(out).toContain('Format: 1, and 2 once node 9 has been upgraded.');
@@ -64,7 +64,7 @@ describe('a cluster', () => {
       await two.stop();
       await putNode(meta, 9, { session: 's', state: 'removed' });
       await expect.poll(() => formatFile(folder, '1'), POLL).toBe('robustmq data 2');
-      expect([one.storage.hasFormat(2), outdated(one)]).toEqual([true, []]);
+      expect([one.storage.placement.hasFormat(2), outdated(one)]).toEqual([true, []]);
       expect(await formatFile(folder, '2')).toBe('robustmq data 1');
       await start(2);
       expect(await formatFile(folder, '2')).toBe('robustmq data 2');

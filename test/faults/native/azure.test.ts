@@ -104,7 +104,7 @@ test('two nodes add an instance from a template, and the export omits its secret
       wrong: { use: 'azure', ...accountSettings(azurite), accountKey: btoa('wrong') },
     })}`;
     const [one, two] = [await start(1, templates), await start(2, templates)];
-    await expect.poll(() => one.storage.nodes().length).toBe(2);
+    await expect.poll(() => one.storage.placement.nodes().length).toBe(2);
     const add = (name: string, template: string) =>
       `engines add ${name} --use azure --template ${template} --set container=added`;
     expect(await errorOf(one, add('cold', 'sas'))).toMatch(/ContainerNotFound/);

@@ -61,12 +61,12 @@ export const healthEndpoints: readonly Endpoint[] = [
 
 async function checkAlarms(call: Call): Promise<HttpResponse> {
   const { storage, node } = call.managed.ctx;
-  if ((await queuesWhoseTopic(call, (topic) => storage.isFull(topic))).length === 0) return PASSED;
+  if ((await queuesWhoseTopic(call, (topic) => storage.placement.isFull(topic))).length === 0) return PASSED;
   return failed('the storage of a queue is full', { alarms: [{ node: nodeNameOf(node.id), resource: 'disk' }] });
 }
 
 function checkServing({ managed }: Call): HttpResponse {
-  return managed.ctx.storage.isIsolated() ? failed('this node is isolated from its cluster') : PASSED;
+  return managed.ctx.storage.placement.isIsolated() ? failed('this node is isolated from its cluster') : PASSED;
 }
 
 async function checkQuorums(call: Call): Promise<HttpResponse> {
@@ -81,7 +81,7 @@ async function checkQuorums(call: Call): Promise<HttpResponse> {
   if (voters.length > 1 && voters.some(({ id }) => id === node.id) && 2 * others.length <= voters.length)
     return failed('Meta would lose its majority without this node');
   const critical = await queuesWhoseTopic(call, (topic) => {
-    const { copies, healthyCopies } = storage.replicationOf(topic);
+    const { copies, healthyCopies } = storage.placement.replicationOf(topic);
     return copies > 1 && Number.isFinite(copies) && 2 * (healthyCopies - 1) <= copies;
   });
   if (critical.length === 0) return PASSED;

@@ -102,7 +102,7 @@ async function listNodes(call: Call): Promise<(Json & { readonly name: string })
   call.allow('describe', 'list the nodes', { tag: 'monitoring' });
   const { reports } = call.managed;
   const live = reports.nodes();
-  const cutOff = call.managed.ctx.storage.nodes().filter(({ isCutOff }) => isCutOff);
+  const cutOff = call.managed.ctx.storage.placement.nodes().filter(({ isCutOff }) => isCutOff);
   const [{ rows }, down] = await Promise.all([reports.collect({ kind: 'status' }, call.pace, live), downMembers(call)]);
   return [...new Set([...live, ...down])].map((id) => {
     const status = rows.find(({ node }) => node === id);
@@ -120,6 +120,6 @@ async function listNodes(call: Call): Promise<(Json & { readonly name: string })
 async function downMembers({ managed: { ctx } }: Call): Promise<number[]> {
   const quorum = ctx.quorum?.().catch(() => undefined);
   if (quorum === undefined || !(await settlesWithin(ctx.clock, QUORUM_TIMEOUT_MS, quorum))) return [];
-  const live = new Set(ctx.storage.nodes().flatMap(({ id, isCutOff }) => (isCutOff ? [] : [id])));
+  const live = new Set(ctx.storage.placement.nodes().flatMap(({ id, isCutOff }) => (isCutOff ? [] : [id])));
   return ((await quorum)?.members ?? []).map(({ id }) => id).filter((id) => !live.has(id));
 }

@@ -41,7 +41,7 @@ export class IdleCounts {
     const { storage, clock } = this.#shared;
     const entries: Entries = [];
     // an isolated node does not learn that another node has taken over
-    if (storage.isIsolated()) return entries;
+    if (storage.placement.isIsolated()) return entries;
     const since = clock.monotonic() - idleMs;
     await new Pace(clock).map(this.#handles.values(), ({ served, identity }) => {
       const counts = served?.countsIfIdle(since);

@@ -62,7 +62,7 @@ function livenessOf({ storage }: QueueServices): (node: number) => boolean {
   let up: readonly number[] | undefined;
   return (node) => {
     if (up === undefined) {
-      up = storage.nodes().map(({ id }) => id);
+      up = storage.placement.nodes().map(({ id }) => id);
       queueMicrotask(() => {
         up = undefined;
       });

@@ -98,7 +98,7 @@ export class AmqpSource implements QueueSource, QueueLookup {
   /** An isolated node does not learn that another node has taken over. */
   #mayHaveMoved(topic: Topic): boolean {
     const { storage } = this.#shared;
-    return storage.isIsolated() && storage.outlivesNode(topic);
+    return storage.placement.isIsolated() && storage.placement.outlivesNode(topic);
   }
 
   #reportQueue(

@@ -107,7 +107,7 @@ test('the consumers of a node that is declared down get no new messages', async 
   await remote.consume();
   await remote.ready();
   await all[1].kill();
-  await expect.poll(() => all[0].storage.nodes().length).toBe(1);
+  await expect.poll(() => all[0].storage.placement.nodes().length).toBe(1);
   const consumer = await local.consume();
   await local.putAll('1234');
   await expect.poll(() => consumer.got.length).toBe(4);
@@ -119,7 +119,7 @@ test('a node that is declared down but still polls keeps its consumers', async (
   const [local, remote] = await declare('q', {}, { node: 1 });
   const consumer = await remote.consume();
   await remote.ready();
-  vi.spyOn(all[0].storage, 'nodes').mockReturnValue([{ id: 1, listeners: {} }]);
+  vi.spyOn(all[0].storage.placement, 'nodes').mockReturnValue([{ id: 1, listeners: {} }]);
   await local.putAll('12');
   await expect.poll(consumer.bodies).toEqual([...'12']);
 });

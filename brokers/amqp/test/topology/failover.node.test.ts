@@ -29,7 +29,7 @@ async function openCluster() {
         return await handlers.get(node)(request, id);
       },
     };
-    const storage = { topic: () => undefined, nodes: () => [...up].map((node) => ({ id: node })) };
+    const storage = { topic: () => undefined, placement: { nodes: () => [...up].map((node) => ({ id: node })) } };
     const world = { clock: systemClock, random: systemRandom, logger: silentLogger, metrics: noopMetrics };
     const topology = new Topology({ ...world, config: {}, node: { id }, nodes, storage }, meta, store);
     await topology.open();

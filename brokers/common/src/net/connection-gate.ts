@@ -22,7 +22,7 @@ export class ConnectionGate {
   /** @returns the log for the new connection, or `undefined` if it was refused and its stream destroyed */
   admit(stream: Duplex, host: string, openConnections: number): ClientLog | undefined {
     const { storage, config, logger } = this.#ctx;
-    if (!storage.isIsolated()) {
+    if (!storage.placement.isIsolated()) {
       if (openConnections < config.maxConnections) return new ClientLog(this.#logLimit, logger, host);
       this.#overLimit.value++;
     }

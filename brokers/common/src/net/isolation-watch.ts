@@ -17,7 +17,7 @@ export function watchIsolation(
   let timer: Timer;
   const check = (): void => {
     timer = clock.timer(CHECK_INTERVAL_MS, check);
-    const isIsolated = storage.isIsolated();
+    const isIsolated = storage.placement.isIsolated();
     if (isIsolated === wasIsolated) return;
     wasIsolated = isIsolated;
     if (!isIsolated) {

@@ -70,9 +70,9 @@ export class StateHost<Command> {
   /** This node is isolated, and other nodes can take over its part of the state. */
   get isCutOff(): boolean {
     const { storage } = this.#options;
-    if (!storage.isIsolated()) return false;
+    if (!storage.placement.isIsolated()) return false;
     const topic = storage.topic(this.#topic);
-    return topic === undefined || storage.outlivesNode(topic);
+    return topic === undefined || storage.placement.outlivesNode(topic);
   }
 
   /**

@@ -148,8 +148,10 @@ export class SimulatedCluster {
       topics: () => this.topics.values(),
       shards: (topic) => [shardOf(topic)],
       alterTopic: (name, changes) => this.#request(node, 'alter', () => Object.assign(this.topic(name), changes)),
-      replicationOf: () => ({ brokers: this.ids }),
-      nodes: () => this.ids.map((id) => ({ id, listeners: { 'brokers.mqtt.port': '' } })),
+      placement: {
+        replicationOf: () => ({ brokers: this.ids }),
+        nodes: () => this.ids.map((id) => ({ id, listeners: { 'brokers.mqtt.port': '' } })),
+      },
     };
     const nodes = {
       serve(_, handler) {

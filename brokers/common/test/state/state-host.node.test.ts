@@ -27,7 +27,7 @@ async function cluster() {
   return { links, start };
 }
 
-const ISOLATED = { storage: { isIsolated: () => true, topic: () => undefined } };
+const ISOLATED = { storage: { placement: { isIsolated: () => true }, topic: () => undefined } };
 
 test("The owner's error becomes the cause of a retryable NOT_COORDINATOR", async () => {
   const { start } = await cluster();

@@ -22,7 +22,7 @@ export const describeLogDirs: Api = defineApi(describeLogDirsSchema, async (requ
   }
   const partitions = requestedPartitions(request, context);
   try {
-    const stored = await services.storage.stored([...partitions.keys()]);
+    const stored = await services.storage.placement.stored([...partitions.keys()]);
     await context.pace.turn();
     return { results: stored.map((dir) => describe(dir, partitions, context)) };
   } catch (error) {

@@ -34,7 +34,7 @@ export class NominalReplicas {
     topic: Pick<Topic, 'settings' | 'annotations'>,
     { storage, node, settings }: Pick<Services, 'storage' | 'node' | 'settings'>,
   ) {
-    const { brokers, copies, healthyCopies } = storage.replicationOf(topic);
+    const { brokers, copies, healthyCopies } = storage.placement.replicationOf(topic);
     const engineFactor = Number.isFinite(copies) ? copies : Math.min(MAX_FACTOR, brokers.length);
     this.factor = Number(topic.annotations?.[FACTOR_ANNOTATION] ?? Math.max(engineFactor, minInSyncReplicas(topic)));
     this.#inSyncCount = Math.max(1, healthyCopies);
@@ -44,7 +44,7 @@ export class NominalReplicas {
     const usable = Math.min(brokers.length, this.#zones.size > 0 ? 1 : this.factor);
     const unused = Array.from({ length: this.factor - usable }, (_, i) => firstUnused + i);
     this.ids = [...brokers, ...unused];
-    const up = this.factor === 1 ? undefined : storage.nodes();
+    const up = this.factor === 1 ? undefined : storage.placement.nodes();
     this.#down = brokers.filter((id) => id !== node.id && up?.some((one) => one.id === id) === false);
   }
 

@@ -33,7 +33,7 @@ export async function checkReplication(
   if (factor <= 1 && !configs.some(({ name, value }) => name === 'min.insync.replicas' && Number(value) > 1))
     return undefined;
   const topic = await previewTopic();
-  if (services.storage.outlivesNode(topic)) return undefined;
+  if (services.storage.placement.outlivesNode(topic)) return undefined;
   const why = `a partition has one replica on engine ${topic.settings.engine}; use 1, or the journal of a cluster, S3 or HDFS`;
   return factor > 1
     ? failure('INVALID_REPLICATION_FACTOR', `replication factor ${factor}: ${why}`)

@@ -85,7 +85,7 @@ export async function withinBatchLimit(
 ): Promise<TopicOverrides> {
   const limit =
     typeof overrides.maxMessageBytes === 'number'
-      ? storage.maxBatchBytes(await validate({ ...overrides, maxMessageBytes: 1 }))
+      ? storage.placement.maxBatchBytes(await validate({ ...overrides, maxMessageBytes: 1 }))
       : undefined;
   return capMessageBytes(overrides, limit ?? Number.POSITIVE_INFINITY);
 }

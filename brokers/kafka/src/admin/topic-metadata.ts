@@ -29,8 +29,8 @@ type TopicMetadata = ElementOf<ResponseOf<typeof metadataSchema>['topics']>;
  */
 export function mayBeOutdated(topics: readonly TopicRef[] | 'all', context: RequestContext): boolean {
   const { storage } = context.services;
-  if (!storage.isIsolated()) return false;
-  const canMove = (topic: Topic): boolean => storage.outlivesNode(topic);
+  if (!storage.placement.isIsolated()) return false;
+  const canMove = (topic: Topic): boolean => storage.placement.outlivesNode(topic);
   if (topics === 'all') return [...storage.topics()].some((topic) => !topic.internal && canMove(topic));
   return topics.some((ref) => {
     const found = readableTopic(context, 'describe', ref);
@@ -113,6 +113,6 @@ function describePartition(
  * on another node's local disk cannot move, so clients can still be sent to that node.
  */
 function staysWithOtherNode(topic: Topic, owner: number, { storage, node }: RequestContext['services']): boolean {
-  if (owner === node.id || !storage.isIsolated() || storage.outlivesNode(topic)) return false;
-  return storage.nodes().some(({ id }) => id === owner);
+  if (owner === node.id || !storage.placement.isIsolated() || storage.placement.outlivesNode(topic)) return false;
+  return storage.placement.nodes().some(({ id }) => id === owner);
 }

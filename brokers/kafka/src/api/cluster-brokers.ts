@@ -14,7 +14,7 @@ const CLUSTER_LISTENER = 'cluster.port';
 /** The nodes that this client can connect to, starting with this one. */
 export function clusterBrokers({ services, endpoint, listener = '' }: RequestContext): KnownBroker[] {
   const { node, storage } = services;
-  const nodes = storage.nodes();
+  const nodes = storage.placement.nodes();
   const others = nodes.flatMap(({ id, listeners, zone }) => {
     const remote = listeners[listener];
     if (id === node.id || remote === undefined) return [];
@@ -29,6 +29,6 @@ export function clusterBrokers({ services, endpoint, listener = '' }: RequestCon
 /** The zone of each node that is up and has one. */
 export function nodeZones(storage: StorageAdapter): Map<number, string> {
   const zones = new Map<number, string>();
-  for (const { id, zone } of storage.nodes()) if (zone !== undefined) zones.set(id, zone);
+  for (const { id, zone } of storage.placement.nodes()) if (zone !== undefined) zones.set(id, zone);
   return zones;
 }

@@ -62,7 +62,7 @@ export function shardFor(context: RequestContext, topic: Topic, index: number, u
       'UNKNOWN_TOPIC_OR_PARTITION',
       `partition ${index} does not exist: ${topic.name} has ${topic.shards} partitions`,
     );
-  if (services.storage.isIsolated() && services.storage.outlivesNode(topic)) {
+  if (services.storage.placement.isIsolated() && services.storage.placement.outlivesNode(topic)) {
     context.disconnectIsolated();
     return failure('NOT_LEADER_OR_FOLLOWER', 'this node is isolated from its cluster');
   }

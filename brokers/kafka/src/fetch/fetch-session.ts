@@ -105,7 +105,7 @@ export class FetchSession {
   recheck({ isolationLevel }: Request, context: RequestContext): Promise<void> | undefined {
     const { clock, storage } = context.services;
     const now = clock.monotonic();
-    const wakesAll = isolationLevel !== this.#isolationLevel || storage.isIsolated();
+    const wakesAll = isolationLevel !== this.#isolationLevel || storage.placement.isIsolated();
     if (!wakesAll && this.listed === undefined && now - this.#checkedAt < RECHECK_MS) return undefined;
     this.#checkedAt = now;
     this.#isolationLevel = isolationLevel;

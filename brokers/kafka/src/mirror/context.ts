@@ -51,7 +51,7 @@ export function byName(a: Topic, b: Topic): number {
 }
 
 export function otherNodes({ storage, node }: MirrorContext): number[] {
-  return storage.nodes().flatMap(({ id }) => (id === node.id ? [] : id));
+  return storage.placement.nodes().flatMap(({ id }) => (id === node.id ? [] : id));
 }
 
 /** @throws TOPIC_UNKNOWN; INVALID_ARGUMENT if the topic never was a mirror */

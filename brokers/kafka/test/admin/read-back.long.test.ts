@@ -79,7 +79,7 @@ describe('the replication factor', () => {
     });
     await start(2);
     await start(3);
-    await expect.poll(() => client.storage.nodes()).toHaveLength(3);
+    await expect.poll(() => client.storage.placement.nodes()).toHaveLength(3);
     expect(await create()).toMatchObject({ replicationFactor: 3 });
     expect(await create({ name: 'b', configs: { 'robustmq.engine': 'disk' } })).toMatchObject({ replicationFactor: 1 });
   });
@@ -110,8 +110,10 @@ describe('the replication factor', () => {
 
   it('keeps its replica ids when a broker fails, and that broker leaves the ISR first', () => {
     const storage = {
-      replicationOf: () => ({ brokers: [1, 2, 3], copies: 3, healthyCopies: 2 }),
-      nodes: () => [{ id: 1 }, { id: 3 }],
+      placement: {
+        replicationOf: () => ({ brokers: [1, 2, 3], copies: 3, healthyCopies: 2 }),
+        nodes: () => [{ id: 1 }, { id: 3 }],
+      },
     };
     const nominal = new NominalReplicas({}, { storage, node: { id: 1 }, settings: {} });
     expect(nominal.of(1, 2)).toEqual([2, 3, 1]);
@@ -123,8 +125,10 @@ describe('the replication factor', () => {
     const replicas = (zones: string, replicasInLeaderZone: boolean): string[] => {
       const brokers = [1, 2, 3, 4];
       const storage = {
-        replicationOf: () => ({ brokers, copies: 3, healthyCopies: 3 }),
-        nodes: () => brokers.map((id) => ({ id, zone: zones[id - 1] })),
+        placement: {
+          replicationOf: () => ({ brokers, copies: 3, healthyCopies: 3 }),
+          nodes: () => brokers.map((id) => ({ id, zone: zones[id - 1] })),
+        },
       };
       const nominal = new NominalReplicas({}, { storage, node: { id: 1 }, settings: { replicasInLeaderZone } });
       return brokers.map((owner) => nominal.of(0, owner).join(''));
@@ -180,7 +184,7 @@ it('a max.message.bytes above the engine’s limit is read back, and that limit 
   const configs = { 'max.message.bytes': '104857600', 'retention.ms': '-1' };
   expect(await create({ configs })).toMatchObject({ errorCode: 0 });
   expect(await ownConfigs()).toEqual(configs);
-  const limit = client.storage.maxBatchBytes(client.storage.topic('t'));
+  const limit = client.storage.placement.maxBatchBytes(client.storage.topic('t'));
   const produce = async (payload) =>
     (await client.call(0, 9, produceTo('t', { batch: makeBatch({ payload }) }))).responses[0].partitionResponses[0];
   expect(await produce(limit)).toMatchObject({ errorCode: ERRORS.MESSAGE_TOO_LARGE });

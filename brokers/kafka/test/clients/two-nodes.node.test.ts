@@ -26,7 +26,9 @@ async function stop(id) {
 
 it('a Kafka client finds partition leaders and its coordinator on two nodes, and continues when one stops', async () => {
   const [one, two] = [await start(1), await start(2)];
-  await expect.poll(() => one.storage.nodes().flatMap(({ listeners }) => Object.keys(listeners))).toHaveLength(2);
+  await expect
+    .poll(() => one.storage.placement.nodes().flatMap(({ listeners }) => Object.keys(listeners)))
+    .toHaveLength(2);
   const kafka = new Kafka({
     clientId: 'c',
     brokers: [one.address, two.address],

@@ -158,7 +158,7 @@ it('a filtered topic has its own id, which is valid until the source topic is de
   );
   const topic = await one.storage.createTopic('t', { overrides: { shards: 1 } });
   await expect
-    .poll(() => [one, two].every(({ storage }) => storage.nodes().length === 2 && storage.topic('t')))
+    .poll(() => [one, two].every(({ storage }) => storage.placement.nodes().length === 2 && storage.topic('t')))
     .toBeTruthy();
   await one.storage.shard(topic, 0).append([encodeBatch([record('eu')])]);
   const [leader, other] = one.storage.ownerOf(topic, 0).node === 1 ? [one, two] : [two, one];

@@ -204,7 +204,7 @@ export class Bridges {
 
   async #round(rows: BridgeRows): Promise<void> {
     const { storage, node } = this.#ctx;
-    if (storage.isIsolated()) {
+    if (storage.placement.isIsolated()) {
       for (const bridge of this.#configured.values()) this.#stop(bridge);
       return;
     }

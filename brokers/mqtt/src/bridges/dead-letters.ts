@@ -186,14 +186,14 @@ async function safeguardsFor(topic: Topic, storage: StorageAdapter): Promise<Top
     ...(isInherited('messageTtlMs') && { messageTtlMs: -1 }),
     ...(topic.annotations?.[LARGE_MESSAGES] === undefined && { annotations: { [LARGE_MESSAGES]: 'true' } }),
   };
-  if (!isInherited('engine') || !storage.isVolatile(topic)) return changes;
+  if (!isInherited('engine') || !storage.placement.isVolatile(topic)) return changes;
   const sessions = await storage.internalTopic('__sessions');
   const { engine } = sessions.settings;
   return {
     ...changes,
     engine,
     engineSettings: {},
-    maxMessageBytes: Math.min(settings.maxMessageBytes, storage.maxBatchBytes(sessions)),
+    maxMessageBytes: Math.min(settings.maxMessageBytes, storage.placement.maxBatchBytes(sessions)),
     ...(settings.archive.to === engine && { archive: { to: NO_ARCHIVE } }),
   };
 }

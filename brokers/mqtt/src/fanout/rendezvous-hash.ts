@@ -8,7 +8,7 @@ const NODE_LIST_TTL_MS = 200;
 const MAX_CACHED = 10_000;
 
 export interface RendezvousHashOptions {
-  readonly storage: Pick<StorageAdapter, 'nodes'>;
+  readonly storage: Pick<StorageAdapter, 'placement'>;
   readonly clock: Clock;
   /** This node's id. */
   readonly node: number;

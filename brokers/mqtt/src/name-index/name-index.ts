@@ -200,7 +200,7 @@ export class NameIndex {
       puts: [{ key: WANTED_KEY, value: wantedCodec.encode({ wants }) }],
     });
     if (!ok) throw new Error('another node has changed the row');
-    const others = storage.nodes().flatMap(({ id }) => (id === broker.node.id ? [] : id));
+    const others = storage.placement.nodes().flatMap(({ id }) => (id === broker.node.id ? [] : id));
     void this.#service.callAll(others, {});
   }
 

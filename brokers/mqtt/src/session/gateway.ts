@@ -200,7 +200,7 @@ export class Gateway {
     const { logger, storage } = this.#options;
     const { connection } = release;
     // an isolated node has closed its connections, and waiting for its answer would only delay this client
-    if (storage.nodes().some(({ id, isCutOff }) => id === nodeOf(connection) && isCutOff === true)) return;
+    if (storage.placement.nodes().some(({ id, isCutOff }) => id === nodeOf(connection) && isCutOff === true)) return;
     await this.#releases
       .call(nodeOf(connection), release, { timeoutMs: RELEASE_MS })
       .catch((err) => logger.debug({ err, connection }, 'failed to notify a connection that was taken over'));

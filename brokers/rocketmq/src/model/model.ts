@@ -46,7 +46,7 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
     shardAt: (place) => parts.queues.shardAt(place),
     isDiskFull() {
       const topic = ctx.storage.topic(STATE_TOPIC);
-      return topic !== undefined && ctx.storage.isFull(topic);
+      return topic !== undefined && ctx.storage.placement.isFull(topic);
     },
   });
   const host = new StateHost<Command>(STATE_TOPIC, machine, ctx);

@@ -43,7 +43,9 @@ async function start({ losesAnswers = false } = {}) {
     });
   }
   await all[0].model.setTopic(all[0].caller, 't', 1);
-  await expect.poll(() => all.every(({ storage }) => storage.topic('t') && storage.nodes().length === 3)).toBe(true);
+  await expect
+    .poll(() => all.every(({ storage }) => storage.topic('t') && storage.placement.nodes().length === 3))
+    .toBe(true);
   return all;
 }
 

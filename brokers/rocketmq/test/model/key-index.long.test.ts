@@ -98,7 +98,9 @@ test('any node uses the index, also after a failover, and scans if the owner has
     all.push({ id, life, ...(await modelOn(context, life)) });
   }
   await all[0].model.setTopic(all[0].caller, 't', 1);
-  await eventually(() => all.every(({ storage }) => storage.topic('t') && storage.nodes().length === 3)).toBe(true);
+  await eventually(() => all.every(({ storage }) => storage.topic('t') && storage.placement.nodes().length === 3)).toBe(
+    true,
+  );
   const owner = all.find(({ id }) => id === shardOf(all[0]).owner);
   const others = all.filter((node) => node !== owner);
   await fill(others[0]);

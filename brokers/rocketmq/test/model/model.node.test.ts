@@ -225,7 +225,7 @@ test('offsets and locks are deleted with their topic, and a recreated topic has 
 test('a full disk accepts offsets, but not half messages', async () => {
   const { model, caller, send, half, storage } = await openTestNode();
   await send(1);
-  storage.isFull = () => true;
+  storage.placement.isFull = () => true;
   await expectRefusal(half('A'), 'BUSY');
   await model.commitOffset(caller, 'g', { topic: 't', queue: 0 }, 1);
   expect(await model.offsets(caller, 'g')).toEqual([{ topic: 't', queue: 0, offset: 1 }]);

@@ -19,7 +19,7 @@ export function isAlwaysCopied(topic: Topic): boolean {
 
 /** By id, with their retention: the topics of which a snapshot may leave records to a store. */
 export function leftOutTopics({ storage }: LiveCluster): Map<string, TopicSettings['retention']> {
-  const topics = [...storage.topics()].filter((topic) => storage.isArchived(topic) && !isAlwaysCopied(topic));
+  const topics = [...storage.topics()].filter((topic) => storage.placement.isArchived(topic) && !isAlwaysCopied(topic));
   return new Map(topics.map(({ id, settings }) => [id, settings.retention]));
 }
 

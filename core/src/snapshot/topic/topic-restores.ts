@@ -144,7 +144,8 @@ export class TopicRestores {
       const job = RestoreRow.of(this.#environment, entry);
       const { node, endedAt } = job.value;
       if (endedAt === undefined) {
-        if (node === nodeId || !this.#options.storage.nodes().some(({ id }) => id === node)) void this.#run(job);
+        if (node === nodeId || !this.#options.storage.placement.nodes().some(({ id }) => id === node))
+          void this.#run(job);
       } else if (clock.wall() - endedAt > KEEP_ENDED_MS)
         await meta.commit({
           id: random.uuid(),

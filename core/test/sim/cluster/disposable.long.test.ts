@@ -44,7 +44,11 @@ it('a member that is partitioned off together with most disposable brokers knows
       for (const other of [1, 2]) cluster.network.cuts.add(`${node}>${other}`).add(`${other}>${node}`);
     }
     await cluster.pause(15_000);
-    expect(cluster.ids.map((node) => cluster.machines.get(node).storage.isIsolated())).toEqual([false, false, true]);
+    expect(cluster.ids.map((node) => cluster.machines.get(node).storage.placement.isIsolated())).toEqual([
+      false,
+      false,
+      true,
+    ]);
   }));
 
 it('a crashed broker does not count towards the limit of nodes', () =>

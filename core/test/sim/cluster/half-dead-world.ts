@@ -98,7 +98,7 @@ export class HalfDeadWorld {
     for (const cut of cuts) network.cuts.add(cut);
     await this.#expectFailover(losers, 'network');
     for (const { storage } of this.cluster.machines.values()) {
-      const cutOff = storage.nodes().flatMap(({ id, isCutOff }) => (isCutOff ? id : []));
+      const cutOff = storage.placement.nodes().flatMap(({ id, isCutOff }) => (isCutOff ? id : []));
       if (`${cutOff}` !== `${losers}`)
         this.cluster.violation(`brokers see nodes [${cutOff}] as cut off, which is not the expected set`);
     }

@@ -126,7 +126,7 @@ export class Load {
     const cluster = this.#cluster;
     const node = await cluster
       .ask(via, (storage) => {
-        if (this.#leavesIsolated && storage.isIsolated()) throw new Error(`node ${via} is isolated`);
+        if (this.#leavesIsolated && storage.placement.isIsolated()) throw new Error(`node ${via} is isolated`);
         const owner = storage.ownerOf(storage.topic(name), index);
         if (owner.unavailable !== undefined) throw owner.unavailable;
         return owner.node;

@@ -140,7 +140,7 @@ export class Backup {
       isWorking: async (other) => this.#schedules.get(peer(other).id).isWorking,
       async ask(request) {
         await process.pass();
-        const ids = new Set([id, ...storage.nodes().map((node) => node.id)]);
+        const ids = new Set([id, ...storage.placement.nodes().map((node) => node.id)]);
         return [...ids].map((other) => peer(other).storage.pauseForSnapshot(request));
       },
     });

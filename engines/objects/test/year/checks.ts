@@ -229,7 +229,7 @@ export class Checks {
     const [{ storage }] = this.#cluster.running;
     let reported = 0;
     // the two figures that `cost` adds
-    for (const { instance, shards } of await this.#cluster.clock.run(storage.stored([...storage.topics()]))) {
+    for (const { instance, shards } of await this.#cluster.clock.run(storage.placement.stored([...storage.topics()]))) {
       if (instance === 'hot') continue;
       reported += sum(shards.map(({ bytes }) => bytes)) + (await storage.unerasedBytes(instance));
     }

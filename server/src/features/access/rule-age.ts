@@ -16,7 +16,7 @@ export function limitRuleAge(access: Access, settings: () => AccessValues, parts
     const now = clock.monotonic();
     const { maxRuleAgeMs = DEFAULT_MAX_AGE_MS } = settings();
     const hasRevocableRights = store.anonymous !== 'admin' || !store.hasNoUsers;
-    if (!hasRevocableRights || readiness.storage?.isIsolated() !== true) currentAt = now;
+    if (!hasRevocableRights || readiness.storage?.placement.isIsolated() !== true) currentAt = now;
     store.isOutdated = now - currentAt > maxRuleAgeMs;
   };
   const loop = new Loop({ name: 'rule age', intervalMs: CHECK_INTERVAL_MS, clock, logger, round });

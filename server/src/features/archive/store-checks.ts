@@ -23,7 +23,7 @@ export function storeChecks(context: AdminContext, parts: NodeParts): () => Prom
       parts.nodeId,
       ...context
         .storage()
-        .nodes()
+        .placement.nodes()
         .map(({ id }) => id),
     );
   context.reports.serve(context, { restoreCheck });

@@ -27,7 +27,7 @@ export function addStoredMetrics(metrics: PrometheusMetrics, parts: StoredMetric
     const storage = parts.storage();
     if (storage === undefined) return undefined;
     try {
-      const stored = await storage.storedOnOwnShards();
+      const stored = await storage.placement.storedOnOwnShards();
       const prices = storagePrices(parts.engines(), storage);
       return stored.flatMap((onInstance) => largestTopics(onInstance, prices));
     } catch (err) {

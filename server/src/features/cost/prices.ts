@@ -48,7 +48,7 @@ export function referenceForecast({ definition, config }: ConfiguredEngine, node
 }
 
 export function nodeCountOf(storage: Storage): number {
-  return Math.max(1, storage.nodes().length);
+  return Math.max(1, storage.placement.nodes().length);
 }
 
 /** The monthly cost of a GiB of records, including all copies, according to the engine's forecast. */

@@ -82,6 +82,6 @@ function loadOf(context: AdminContext, shards: number, settings: TopicSettings, 
 }
 
 function clusterOf(storage: Storage): NonNullable<Load['cluster']> {
-  const zones = new Set(storage.nodes().flatMap(({ zone }) => zone ?? []));
+  const zones = new Set(storage.placement.nodes().flatMap(({ zone }) => zone ?? []));
   return { nodes: nodeCountOf(storage), zones: Math.max(1, zones.size) };
 }

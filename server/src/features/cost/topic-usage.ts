@@ -90,7 +90,8 @@ export async function topicsByInstance(
     for (const extension of context.topicExtensions)
       for (const { instance } of Object.values(extension.stored?.(topic) ?? {}).flat()) add(instance, topic);
   }
-  for (const { instance, shards } of await storage.stored(topics)) for (const { topic } of shards) add(instance, topic);
+  for (const { instance, shards } of await storage.placement.stored(topics))
+    for (const { topic } of shards) add(instance, topic);
   return found;
 }
 
@@ -122,7 +123,7 @@ async function addStored(
   sumsOf: (topic: Topic) => Record<string, number>,
 ): Promise<void> {
   const storage = context.storage();
-  const stored = await storage.stored(topics);
+  const stored = await storage.placement.stored(topics);
   const { nodeId } = context.status();
   const pace = new Pace(context.clock);
   for (const { instance, shards } of stored)

@@ -25,7 +25,8 @@ export const feature: NodeFeature = (app, context, parts) => {
   parts.featureSteps.push({
     prepare({ storage, node }) {
       const nodes = parts.links?.nodes;
-      if (nodes) services.add(new ClusterGroups({ nodes, node: node.id, up: () => storage.nodes(), groups: own }));
+      if (nodes)
+        services.add(new ClusterGroups({ nodes, node: node.id, up: () => storage.placement.nodes(), groups: own }));
     },
   });
 };

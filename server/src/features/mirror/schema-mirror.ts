@@ -163,7 +163,7 @@ export class SchemaMirror {
 
   async #round(): Promise<void> {
     const { storage, node, clock } = this.#options;
-    const lower = storage.nodes().flatMap(({ id }) => (id < node.id ? id : []));
+    const lower = storage.placement.nodes().flatMap(({ id }) => (id < node.id ? id : []));
     const { responses } = await this.#service.callAll(lower, null, { timeoutMs: NODE_TIMEOUT_MS });
     const polled = responses.find(({ response }) => response !== null)?.response;
     if (polled) [this.#last, this.#isPolling] = [polled, false];

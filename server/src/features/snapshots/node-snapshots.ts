@@ -143,7 +143,8 @@ export class NodeSnapshots {
     const { storage, meta, nodes, node } = this.#options;
     if (nodes === undefined) return [this.#handle(request)];
     // read the nodes from Meta: the local view may lag and miss a node that has just received shards
-    const up = request.type === 'ends' ? (await registeredNodes(meta)).filter(({ isUp }) => isUp) : storage.nodes();
+    const up =
+      request.type === 'ends' ? (await registeredNodes(meta)).filter(({ isUp }) => isUp) : storage.placement.nodes();
     const own = this.#handle(request);
     const asked = (up ?? [])
       .filter(({ id }) => id !== node.id)

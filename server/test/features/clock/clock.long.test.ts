@@ -65,7 +65,7 @@ test(
           const clock = { ...systemClock, wall: () => systemClock.wall() + daysAhead[at] * DAY };
           nodes.push(await startNode(config, { logger: silentLogger, clock, begin: at ? joining : { kind: 'init' } }));
         }
-        await eventually(() => nodes[0].storage.nodes().length === 3);
+        await eventually(() => nodes[0].storage.placement.nodes().length === 3);
         const isHeld = async (node) => JSON.parse((await command(['clock', 'show', '--json'], { node })).out).held;
         daysAhead = [90, 90, 900];
         expect(await Promise.all(nodes.map(isHeld))).toEqual([true, true, true]);

@@ -181,7 +181,7 @@ test('data on a node that is down is reported as missing, and the other shards a
     await command(['pub', 'halved', 'x', '--shard', `${shard}`], { node });
   const [here, there] = [ownedBy(1), ownedBy(2)];
   await nodes.pop().stop();
-  await expect.poll(() => node.storage.nodes().length, POLL_OPTIONS).toBe(1);
+  await expect.poll(() => node.storage.placement.nodes().length, POLL_OPTIONS).toBe(1);
   const get = async (path) => (await fetch(`${urlOf(node)}/api/v1/${path}`)).json();
   for (const path of ['archive', 'archive?topic=halved', 'usage?topic=halved', 'engines?stored'])
     expect((await get(path)).silent, path).toEqual([2]);

@@ -43,7 +43,7 @@ beforeAll(async () => {
     nodes.push(await startNode(config, { logger, wrapMeta: () => meta }));
   }
   const { storage } = nodes[0];
-  storage.isIsolated = () => isIsolated;
+  storage.placement.isIsolated = () => isIsolated;
   for (const engine of ['journal', 'local']) {
     const topic = await storage.createTopic(engine, { overrides: { engine } });
     for (const shard of [0, 1]) await storage.moveShard(topic, shard, shard + 1);

@@ -27,7 +27,7 @@ async function startCluster(zones: readonly string[]) {
     );
   }
   const [node] = nodes;
-  await expect.poll(() => nodes.every(({ storage }) => storage.nodes().length === zones.length)).toBe(true);
+  await expect.poll(() => nodes.every(({ storage }) => storage.placement.nodes().length === zones.length)).toBe(true);
   const topic = await node.storage.createTopic('t', { overrides: { engine: 'journal', shards: 30 } });
   const findOwned = () =>
     nodes.map(

@@ -148,7 +148,7 @@ test('every node must pass the probe, and a node that joins later gets the insta
       return withNodes(meta, async ({ start, config, folder }) => {
         const own = `engineTemplates.own=${JSON.stringify({ use: THIRD_PARTY, path: join(folder, 'own') })}`;
         const [one, two] = [await start(1, template(store), own), await start(2), await start(3, template(store), own)];
-        await expect.poll(() => one.storage.nodes().length).toBe(3);
+        await expect.poll(() => one.storage.placement.nodes().length).toBe(3);
         expect(await errorOf(one, 'engines add cold --use directory')).toMatch(
           /node 2: the plug-in directory is missing/,
         );
@@ -205,7 +205,7 @@ test('a template that may create buckets is probed too', () =>
     const creating = (key) => [template(store, key), 'engineTemplates.minio.createBucket=true'];
     return withNodes(new MemoryMeta(), async ({ start }) => {
       const [one] = [await start(1, ...creating('first')), await start(2, ...creating('typo'))];
-      await expect.poll(() => one.storage.nodes().length).toBe(2);
+      await expect.poll(() => one.storage.placement.nodes().length).toBe(2);
       expect(await errorOf(one, ADD_COLD.replace('archive', 'new'))).toMatch(/node 2: .*InvalidAccessKeyId/);
     });
   }));
@@ -215,7 +215,7 @@ test.each(['before', 'after'])('a removal is undone if a topic takes the instanc
   return withNodes(meta, async ({ start }) => {
     const disk = 'engineTemplates.disk.use=local-file';
     const [one, two] = [await start(1, disk), await start(2, disk)];
-    await expect.poll(() => one.storage.nodes().length).toBe(2);
+    await expect.poll(() => one.storage.placement.nodes().length).toBe(2);
     await run(one, 'engines add fast --use local-file');
     // the topic's commit and the removal's are held until both have passed their checks
     const commit = meta.commit.bind(meta);
@@ -315,7 +315,7 @@ test('a node that cannot open an added instance gets none of its shards', () =>
       await run(one, ADD_COLD);
       await run(one, 'topic create orders --engine cold --shards 1');
       await start(2);
-      await expect.poll(() => one.storage.nodes().length).toBe(2);
+      await expect.poll(() => one.storage.placement.nodes().length).toBe(2);
       await run(one, 'topic alter orders --shards 6');
       const owners = () =>
         [0, 1, 2, 3, 4, 5].map((shard) => one.storage.ownerOf(one.storage.topic('orders'), shard).node);

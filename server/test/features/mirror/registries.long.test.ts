@@ -51,7 +51,7 @@ async function sides(subjects, timeoutMs = 15_000) {
   });
   await registry.setMode(undefined, 'IMPORT', true);
   const calls = new LocalNodes(systemClock);
-  storage.nodes = () => [{ id: 1 }, { id: 2 }];
+  storage.placement.nodes = () => [{ id: 1 }, { id: 2 }];
   const mirrorOn = (id) => {
     const config = {
       source: { name: 'old', timeoutMs, refreshIntervalMs: 20 },

@@ -85,7 +85,7 @@ test('a cluster refuses a table that some node could not write', () => {
     withNodes(meta, async ({ start, config }) => {
       const one = await start(1, lake(store));
       const two = await start(2, 'tables.dir=./shared');
-      await expect.poll(() => one.storage.nodes()).toHaveLength(2);
+      await expect.poll(() => one.storage.placement.nodes()).toHaveLength(2);
       expect(await errorOf(one, 'topic create t --table-every 1m')).toMatch(/unless tables.dir is set/);
       await expect(one.storage.sharePolicy((await config(1, rule('{}'))).policy)).rejects.toThrow('tables.dir');
       expect(await errorOf(one, 'topic create t --table-to lake')).toMatch(/"lake" on node 2/);

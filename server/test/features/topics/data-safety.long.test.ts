@@ -30,7 +30,7 @@ function withCluster(run) {
         const config = await configIn(folder, [`node.id=${id}`, `data=./${id}`, 'cluster.port=0', ...sets]);
         nodes.push(await startNode(config, { logger: silentLogger, wrapMeta: () => meta }));
       }
-      await expect.poll(() => nodes.map((node) => node.storage.nodes().length)).toEqual([2, 2]);
+      await expect.poll(() => nodes.map((node) => node.storage.placement.nodes().length)).toEqual([2, 2]);
       await run(nodes, folder);
     } finally {
       for (const node of nodes) await node.stop();

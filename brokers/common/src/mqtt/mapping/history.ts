@@ -169,12 +169,12 @@ export class MappingHistory {
   /** @throws if a node is down or its broker does not answer, since it may have these rules */
   async #isUsed(row: PeriodRow): Promise<boolean> {
     const { storage, node, instance } = this.#ctx;
-    const brokers = storage.replicationOf(storage.topicDefaults).brokers;
+    const brokers = storage.placement.replicationOf(storage.topicDefaults).brokers;
     for (const id of brokers.filter((each) => each !== node.id))
       try {
         if (isSame(row, await this.#service.call(id, {}))) return true;
       } catch (error) {
-        const { listeners = {} } = storage.nodes().find((each) => each.id === id) ?? {};
+        const { listeners = {} } = storage.placement.nodes().find((each) => each.id === id) ?? {};
         const hasBroker = Object.keys(listeners).some((setting) => setting.split('.')[1] === instance);
         if (hasBroker || !isStorageError(error, 'NOT_SUPPORTED')) throw error;
       }
