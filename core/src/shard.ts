@@ -10,7 +10,6 @@
 import type { AbortedTransaction, GapOutcomes } from './batch/transactions/aborted.ts';
 import type { AppendLink } from './broker/pipelining.ts';
 import type { StorageError } from './runtime/errors.ts';
-import type { CopyOptions } from './shard/features.ts';
 import type { Topic } from './topic.ts';
 
 export interface Shard {
@@ -119,6 +118,20 @@ export interface ShardAppendOptions {
   readonly transaction?: number | undefined;
   /** @internal */
   readonly link?: AppendLink | undefined;
+}
+
+export interface CopyOptions {
+  /** The offset that was fetched. Offsets from here on that no batch covers do not exist at the source. */
+  readonly from: number;
+  /** Set this if the source has nothing between the last batch and this offset. */
+  readonly end?: number;
+  readonly arrivals?: readonly Arrival[];
+}
+
+/** A source of ours counts retention from `at`, in wall ms, for the offsets from the previous `end` to this one. */
+export interface Arrival {
+  readonly end: number;
+  readonly at: number;
 }
 
 export interface AppendResult {

@@ -237,10 +237,12 @@ describe('core', () => {
   const listed = [...rows].map(([, layer, folder]) => ({ layer: Number(layer), folder }));
   const files = sourceFiles.filter(({ path }) => path.startsWith('core/src/'));
   const partsOf = (path) => path.split('/').slice(2);
+  /** The loose files that belong to `broker/`. */
+  const CONTRACTS = ['shard.ts', 'topic.ts', 'adapter.ts', 'placement.ts'];
 
   test('has at most 20 folders in at most seven layers, which its README lists, and only contracts are loose', () => {
     const { exports } = JSON.parse(readFileSync(join(ROOT, 'core/package.json'), 'utf8'));
-    const allowed = [...Object.values(exports), './src/shard.ts', './src/topic.ts', './src/adapter.ts'];
+    const allowed = [...Object.values(exports), ...CONTRACTS.map((name) => `./src/${name}`)];
     const [loose, nested] = [true, false].map((is) => files.filter(({ path }) => (partsOf(path).length === 1) === is));
     expect(allowed).toEqual(expect.arrayContaining(loose.map(({ path }) => `.${path.slice(4)}`)));
     expect(listed.map(({ folder }) => folder).sort()).toEqual(
@@ -254,10 +256,11 @@ describe('core', () => {
 
   test('imports only downwards', () => {
     // a loose file is part of the folder that it belongs to, and the rest are above all folders
-    const HOMES = { 'shard.ts': 'broker', 'topic.ts': 'broker', 'adapter.ts': 'broker' };
     const depthOf = (path) => {
       const [name] = partsOf(path);
-      return listed.findIndex(({ folder }) => folder === (HOMES[name] ?? name.replace('.ts', '')));
+      return listed.findIndex(
+        ({ folder }) => folder === (CONTRACTS.includes(name) ? 'broker' : name.replace('.ts', '')),
+      );
     };
     const isAbove = (path) => /^core\/src\/index\.ts$/.test(path);
     const upward = files

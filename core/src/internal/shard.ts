@@ -4,7 +4,6 @@ export { knownRetentions } from '../chain/backed-up.ts';
 export { type MirrorHead, segmentIdPrefix } from '../chain/chain.ts';
 export { readReferences } from '../chain/references.ts';
 export { withoutExpired } from '../chain/retained-from.ts';
-export type { Arrival } from '../shard/features.ts';
 export type { Appended } from '../shard/options.ts';
 export {
   endWhenOpened,
@@ -29,3 +28,4 @@ export type { DescribedSegment } from '../shard/upkeep/waits.ts';
 export { AppendFences } from '../shard/write/append-fences.ts';
 export type { AppendListener } from '../shard/write/append-listener.ts';
 export { erasureDelayMs } from '../shard/write/segment-age.ts';
+export type { Arrival } from '../shard.ts';

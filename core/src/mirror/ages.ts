@@ -4,8 +4,8 @@ import type { BatchHeader } from '../batch/header.ts';
 import type { TopicMirror } from '../broker/mirrored.ts';
 import type { SegmentRow } from '../chain/chain.ts';
 import type { ChainView } from '../shard/chain-view.ts';
-import type { Arrival } from '../shard/features.ts';
 import { bytesOf } from '../shard/upkeep/grouping.ts';
+import type { Arrival } from '../shard.ts';
 import type { Topic } from '../topic.ts';
 import { hasOwnRetentionTime } from '../topics/mirrored/settings.ts';
 

@@ -1,6 +1,5 @@
-import type { Arrival } from '../shard/features.ts';
 import { LogShard } from '../shard/shard.ts';
-import type { Shard } from '../shard.ts';
+import type { Arrival, Shard } from '../shard.ts';
 import { retentionDates } from './ages.ts';
 
 /** The source's side: the times from which retention counts for the offsets in `[from, to)` of an open shard. */

@@ -68,17 +68,3 @@ export interface Pause {
   /** Runs an append to an internal topic now, or in call order after the pause. */
   whenReleased<T>(append: () => Promise<T>): Promise<T>;
 }
-
-/** A source of ours counts retention from `at`, in wall ms, for the offsets from the previous `end` to this one. */
-export interface Arrival {
-  readonly end: number;
-  readonly at: number;
-}
-
-export interface CopyOptions {
-  /** The offset that was fetched. Offsets from here on that no batch covers do not exist at the source. */
-  readonly from: number;
-  /** Set this if the source has nothing between the last batch and this offset. */
-  readonly end?: number;
-  readonly arrivals?: readonly Arrival[];
-}

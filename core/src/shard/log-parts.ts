@@ -1,8 +1,7 @@
 import type { StorageError } from '../runtime/errors.ts';
-import type { TransactionEnd } from '../shard.ts';
+import type { CopyOptions, TransactionEnd } from '../shard.ts';
 import type { ChainRows } from './chain-rows.ts';
 import type { ShardEnvironment } from './environment.ts';
-import type { CopyOptions } from './features.ts';
 import type { LogState } from './log-state.ts';
 import type { LogView } from './log-view.ts';
 import type { WaitSet } from './read/waiter.ts';
