@@ -49,9 +49,9 @@ export interface Requirement {
   readonly why: string;
   /** Overrides the default timeout of a check, in ms. */
   readonly timeoutMs?: number;
-  /** @internal A quick run skips the check. */
+  /** A quick run skips the check. */
   readonly isLong?: boolean;
-  /** @internal The check calls the author's store directly, and needs no open engine. */
+  /** The check calls the author's store directly, and needs no open engine. */
   readonly isOfStore?: boolean;
 }
 

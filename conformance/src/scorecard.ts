@@ -18,7 +18,6 @@ export interface Scorecard {
 export interface ScorecardOptions extends RunOptions {
   /** Ids to run; all by default. */
   readonly only?: readonly string[];
-  /** @internal */
   onStart?(id: string): void;
   onResult?(id: string, result: 'passed' | 'failed' | 'not claimed', error?: Error): void;
 }

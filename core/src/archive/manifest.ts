@@ -29,7 +29,6 @@ export interface ArchiveManifest {
   /** The newest of the later documents whose additions `topics` includes, if any. */
   readonly additions?: { readonly number: number; readonly writtenAt: number };
   readonly topics: readonly ArchivedTopic[];
-  /** @internal */
   readonly kept?: readonly KeptSegment[];
 }
 
@@ -51,9 +50,7 @@ export interface MetaPosition {
 }
 
 export interface ArchivedTopic {
-  /** @internal */
   readonly mirror?: NonNullable<Topic['mirror']>;
-  /** @internal */
   readonly promoted?: NonNullable<Topic['promoted']>;
   readonly name: string;
   readonly id: string;
@@ -112,7 +109,7 @@ export interface Document {
   /** Only in a page with additions: the newest earlier manifest or additions known to be in the store; 0: none. */
   readonly follows?: number;
   readonly topics: readonly ArchivedTopic[];
-  /** @internal Only in pages. */
+  /** Only in pages. */
   readonly kept?: readonly KeptSegment[];
   readonly pages: number;
   readonly writtenAt: number;

@@ -75,7 +75,7 @@ export interface RestoreOptions {
   readonly missing?: (ranges: readonly MissingRange[]) => void;
   /** Leaves out the records that were appended to a store after its manifest. */
   readonly isManifestOnly?: boolean;
-  /** @internal For a dry run: takes these segments to have no partial transactions, without reading them. */
+  /** For a dry run: takes these segments to have no partial transactions, without reading them. */
   readonly skipsScan?: (segment: ArchivedSegment) => boolean;
   /** Segments are adopted first, then topics are created. */
   readonly progress?: (what: 'segments' | 'topics', done: number, of: number) => void;

@@ -118,7 +118,7 @@ export class RecordCursor {
     this.end = 0;
   }
 
-  /** @internal Moves to before the first record of another uncompressed batch, without allocating. */
+  /** Moves to before the first record of another uncompressed batch, without allocating. */
   reuse(batch: Uint8Array, header: BatchHeader): void {
     this.#header = header;
     this.#reader.bytes = batch;

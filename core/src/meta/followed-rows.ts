@@ -58,7 +58,7 @@ export class FollowedRows<Row> {
     return this.#rows.size;
   }
 
-  /** @internal The newest revision that the watch or a deletion by this node has reached. */
+  /** The newest revision that the watch or a deletion by this node has reached. */
   get revision(): number {
     return [...this.#tombstones.values()].reduce((a, b) => Math.max(a, b), this.#revision);
   }

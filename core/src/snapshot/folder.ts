@@ -39,7 +39,6 @@ const MAX_INLINE_HASH_BYTES = 256 * 1024;
 export class SnapshotFolder {
   readonly store: BlobStore;
   readonly cluster: string;
-  /** @internal */
   readonly marks: DamageMarks;
   /** Least recently used first. */
   readonly #packs = lruCache<string, Promise<Uint8Array | undefined>>(CACHED_PACKS);
@@ -63,7 +62,7 @@ export class SnapshotFolder {
     return this.#markIfDamaged(SCHEDULED_NAME.test(name) ? 'packs' : 'data', this.peekManifest(name));
   }
 
-  /** @internal Leaves no damage mark. */
+  /** Leaves no damage mark. */
   async peekManifest(name: string): Promise<SnapshotManifest> {
     const path = this.path('manifests', name);
     const bytes = await this.store.get(path, MAX_MANIFEST_BYTES);
@@ -75,7 +74,7 @@ export class SnapshotFolder {
     return this.put(this.path('manifests', manifest.name), encodeManifest(manifest));
   }
 
-  /** @internal A write-once store refuses the retry of a put that it has applied. */
+  /** A write-once store refuses the retry of a put that it has applied. */
   async put(path: string, bytes: Uint8Array): Promise<void> {
     try {
       await this.store.put(path, bytes);
@@ -125,7 +124,7 @@ export class SnapshotFolder {
   }
 
   /**
-   * @internal The names of the files that a snapshot needs.
+   * The names of the files that a snapshot needs.
    * @param byPage remembers those of each page of segments, which snapshots share
    */
   async *files(manifest: SnapshotManifest, byPage: Map<string, string[]>): AsyncGenerator<string[]> {

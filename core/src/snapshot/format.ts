@@ -26,9 +26,8 @@ export const MAX_BLOB_BYTES: number = 1024 * 1024 * 1024;
 export interface BlobRef {
   readonly sha256: string;
   readonly bytes: number;
-  /** @internal In a scheduled snapshot: the file that has the bytes, from position `at`. */
+  /** In a scheduled snapshot: the file that has the bytes, from position `at`. */
   readonly pack?: string;
-  /** @internal */
   readonly at?: number;
 }
 
@@ -54,11 +53,11 @@ export interface SnapshotManifest {
   readonly scheduled?: number;
   /** How many shards could not be read, and have older records than the others. */
   readonly staleShards?: number;
-  /** @internal It has no topics, and its node may have lost those of another cluster in the store. */
+  /** It has no topics, and its node may have lost those of another cluster in the store. */
   readonly isBlank?: true;
-  /** @internal The times of earlier snapshots that thinning must keep. */
+  /** The times of earlier snapshots that thinning must keep. */
   readonly spared?: readonly number[];
-  /** @internal The time of the scheduled snapshot before it. */
+  /** The time of the scheduled snapshot before it. */
   readonly previousAt?: number;
   /** By instance with manifests: the cluster's folder in its store. */
   readonly archives?: Readonly<Record<string, string>>;
@@ -73,7 +72,7 @@ export interface Origin {
   readonly isDrill: boolean;
   /** The latest clusters that it has taken over from. */
   readonly replaces: readonly string[];
-  /** @internal Its restore skipped all offsets and ids that may have been assigned since this wall time. */
+  /** Its restore skipped all offsets and ids that may have been assigned since this wall time. */
   readonly since?: number;
 }
 
@@ -91,13 +90,10 @@ export interface SavedTopic {
   readonly overrides: TopicOverrides;
   readonly settings: TopicSettings;
   readonly shards: readonly SavedShard[];
-  /** @internal The latest `HeadRow.trims.last` of its shards. */
+  /** The latest `HeadRow.trims.last` of its shards. */
   readonly trimmedAt?: number;
-  /** @internal */
   readonly lowered?: Lowered | undefined;
-  /** @internal */
   readonly mirror?: MirrorRow | undefined;
-  /** @internal */
   readonly promoted?: Promoted | undefined;
   /** A list of {@link SavedSegment}, ordered by shard and offset. */
   readonly segments: readonly BlobRef[];
@@ -107,9 +103,9 @@ export interface SavedShard {
   readonly logStart: number;
   readonly end: number;
   readonly epoch: number;
-  /** @internal The first offset of the oldest open transaction, if any. */
+  /** The first offset of the oldest open transaction, if any. */
   readonly openFrom?: number | undefined;
-  /** @internal The shard could not be read, and is saved as of this wall time; 0: not at all. */
+  /** The shard could not be read, and is saved as of this wall time; 0: not at all. */
   readonly staleSince?: number;
 }
 
@@ -124,13 +120,13 @@ export interface SavedSegment {
   readonly appendedAt: number;
   /** The cluster had lost these offsets. */
   readonly lost?: true;
-  /** @internal See `SegmentRow.skipped`. */
+  /** See `SegmentRow.skipped`. */
   readonly skipped?: true;
-  /** @internal See `SegmentRow.hasOutcomes`. */
+  /** See `SegmentRow.hasOutcomes`. */
   readonly outcomes?: GapOutcomes;
   /** It stands for a range of offsets that an archive lists, and has no chunks. */
   readonly archived?: true;
-  /** @internal See `SegmentRow.reset`. */
+  /** See `SegmentRow.reset`. */
   readonly reset?: readonly number[];
   readonly chunks: readonly Chunk[];
 }

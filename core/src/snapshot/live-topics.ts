@@ -25,7 +25,6 @@ export interface LiveCluster {
 
 export interface TopicAtCut extends Topic {
   readonly overrides: TopicOverrides;
-  /** @internal */
   readonly stored: Pick<SavedTopic, 'mirror' | 'promoted' | 'lowered'>;
 }
 

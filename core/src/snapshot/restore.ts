@@ -63,13 +63,11 @@ export interface RestoreSnapshotOptions {
   openEngines(own: readonly string[]): Promise<ReadonlyMap<string, EngineInstance>>;
   /** Keyed by internal topic name. Rewrites state that must not be restored unchanged. */
   readonly amend?: ReadonlyMap<string, Amend>;
-  /** @internal */
   readonly continuation?: Continuation | undefined;
-  /** @internal */
   readonly tables?: TableRestore | undefined;
-  /** @internal Refuses what can be refused before the archives are taken over. `own` as for `openEngines`. */
+  /** Refuses what can be refused before the archives are taken over. `own` as for `openEngines`. */
   readonly checkEngines?: (own: readonly string[]) => Promise<void>;
-  /** @internal Called for each restored shard that is not of an internal topic. */
+  /** Called for each restored shard that is not of an internal topic. */
   readonly onShard?: (topic: string, shard: RestoredShard) => void;
   readonly clock: Clock;
   readonly random: Random;

@@ -366,7 +366,6 @@ class NodeStorage implements InternalStorage {
     return this.#changes.exists(name);
   }
 
-  /** @internal */
   noteLinkedTopics(producerId: number, topicIds: readonly string[]): void {
     this.#manifests.linked.committed(producerId, topicIds);
   }

@@ -10,7 +10,7 @@ export interface DiskSpaceOptions {
   onFull(detail: string): void;
   /** Called when space is available again after the disk was full. */
   onRoom(): void;
-  /** @internal Called after each poll that leaves the disk full, with the free bytes that the file system reports. */
+  /** Called after each poll that leaves the disk full, with the free bytes that the file system reports. */
   onStillFull?(freeBytes: number): void;
 }
 

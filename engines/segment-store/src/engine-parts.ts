@@ -25,9 +25,8 @@ export interface EngineParts {
   readonly space: DiskSpace;
   readonly writeBack: WriteBack;
   readonly wal: Wal;
-  /** @internal */
   readonly files: WalFiles;
-  /** @internal The directory has never been opened before. */
+  /** The directory has never been opened before. */
   readonly isNew: boolean;
   readonly direct?: DirectWrites;
   readonly checkpointer: Checkpointer;

@@ -44,7 +44,7 @@ const GROUP_OVERHEAD_BYTES = 2 * SECTOR_BYTES;
 export interface StoreOptions {
   /** The engine's name, for log messages. */
   readonly name: string;
-  /** @internal Its segments are replicas. Their names are random, and never used again for other records. */
+  /** Its segments are replicas. Their names are random, and never used again for other records. */
   readonly holdsCopies?: boolean;
   /** Called after each group commit of the write-ahead log. */
   onGroup(): void;

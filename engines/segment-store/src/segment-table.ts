@@ -7,7 +7,7 @@ export class SegmentTable {
   readonly #byId = new Map<SegmentId, OpenSegment>();
   readonly #byNumber = new Map<number, OpenSegment>();
   readonly #dirty = new Set<OpenSegment>();
-  /** @internal Only in a store of copies. Also has the segments that have left this table, or were never in it. */
+  /** Only in a store of copies. Also has the segments that have left this table, or were never in it. */
   usedNames: UsedNames | undefined;
   nextNumber = 1;
   /** Data of an unidentified segment was lost, so a segment id that is not found may have existed. */

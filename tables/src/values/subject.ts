@@ -3,7 +3,6 @@
 import type { Source, SubjectVersion } from '@robustmq/broker-common/internal/schema-parsers';
 import {
   countLostSchemas,
-  internalRegistry,
   type SchemaRow,
   type Schemas,
   subjectOf,
@@ -53,7 +52,7 @@ export async function lookUpSubject(
 ): Promise<FoundSubject | undefined> {
   const name = tableSubjectOf(topic);
   if (name === undefined) return undefined;
-  const registry = internalRegistry(await schemas.registry());
+  const registry = await schemas.registry();
   if (topic.mirror !== undefined) await registry.ids.sources?.copy({ subject: name, source: topic.mirror.source });
   const catalog = await registry.catalog();
   const all = catalog.has(name, { deleted: true }) ? catalog.versions(name, { deleted: true }) : [];

@@ -1,5 +1,5 @@
 /** Deletes the topic of a deleted queue once its records are no longer needed: with the queue if possible, or later. */
-import { Queues, unfinishedLettersOf } from '@robustmq/broker-common/internal/queue';
+import { Queues } from '@robustmq/broker-common/internal/queue';
 import { endOfTopic, LEFTOVER_ANNOTATION } from '@robustmq/broker-common/internal/topics';
 import { type BrokerContext, isStorageError, type Topic } from '@robustmq/core';
 import { lagFrom } from '@robustmq/core/internal/broker';
@@ -117,7 +117,7 @@ export class LeftoverTopics {
     });
     if ((await Promise.all(answers)).includes(true)) return true;
     const queues = servicesOf(storage).get(Queues);
-    return hasHadRecords && queues !== undefined && (await unfinishedLettersOf(queues).mayReturnTo(topic));
+    return hasHadRecords && queues !== undefined && (await queues.unfinishedLetters.mayReturnTo(topic));
   }
 
   async #written(topic: Topic): Promise<string> {

@@ -9,7 +9,7 @@ export interface AccessSettings {
   /** Role of clients that are identified by a certificate or token but are not users of this cluster. */
   readonly external: Role;
   readonly rules: readonly Rule[];
-  /** @internal Replaces a revoked password of the user admin. */
+  /** Replaces a revoked password of the user admin. */
   readonly adminPassword?: string;
 }
 

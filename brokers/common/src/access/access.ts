@@ -34,7 +34,6 @@ import { ANONYMOUS_NAME } from './user-name.ts';
 
 /** Authenticates and authorizes clients of every protocol, using the cluster's users and rules. */
 export class Access implements Authenticator, Authorizer, AccessControl {
-  /** @internal */
   readonly services: SharedServices = new SharedServices();
   readonly #options: AccessOptions;
   readonly #store: AccessStore;

@@ -24,7 +24,7 @@ export interface UserRow {
    */
   readonly passwordHash?: PasswordHash;
   readonly attributes?: UserAttributes;
-  /** @internal The password was an unexpanded reference, and was removed. Any change of the user clears this. */
+  /** The password was an unexpanded reference, and was removed. Any change of the user clears this. */
   readonly isPasswordRevoked?: true;
 }
 

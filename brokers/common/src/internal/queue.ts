@@ -12,7 +12,7 @@ export { letterTopicOf, ROCKETMQ_DEAD_LETTER_PREFIX, sourceIdOfLetterTopic } fro
 export { firstRecords, mergeByAge, peekShards } from '../queue/peek.ts';
 export { backlogsAt } from '../queue/position-backlogs.ts';
 export { type QueueContents, QueueLookup } from '../queue/queue-lookup.ts';
-export { linkedOffsetsOf, Queues, queuesReading, unfinishedLettersOf, unknownQueue } from '../queue/queues.ts';
+export { Queues, unknownQueue } from '../queue/queues.ts';
 export type { Received } from '../queue/receive.ts';
 export { readRecord as readQueueRecord } from '../queue/records.ts';
 export {

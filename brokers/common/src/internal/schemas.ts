@@ -2,7 +2,6 @@
 
 export { SchemaCatalog } from '../schemas/catalog.ts';
 export type { ImportedVersion } from '../schemas/import.ts';
-export { type InternalCatalog, type InternalRegistry, internalRegistry } from '../schemas/internals.ts';
 export type { DecodedPayload, EncodedPayload } from '../schemas/record-decoder.ts';
 export { SchemaRegistry } from '../schemas/registry.ts';
 export { restoreSchemas } from '../schemas/restore.ts';

@@ -20,7 +20,7 @@ export interface PublisherOptions {
   readonly retryForMs: number;
   /** Whether QoS 0 messages for a failing store may be dropped. By default they wait. */
   readonly mayDrop?: () => boolean;
-  /** @internal See `ShardPublisherOptions`. */
+  /** See `ShardPublisherOptions`. */
   readonly appendOnce?: IdempotentAppend;
 }
 

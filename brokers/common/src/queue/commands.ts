@@ -129,9 +129,9 @@ export interface WindowOutlook {
   readonly next: number;
   /** Some messages are unfinished, and may become available later. */
   readonly isBusy: boolean;
-  /** @internal Read from `next` first, and from `wanted` if that yields nothing. */
+  /** Read from `next` first, and from `wanted` if that yields nothing. */
   readonly prefersNew?: boolean;
-  /** @internal The first retried letters that can be delivered. */
+  /** The first retried letters that can be delivered. */
   readonly retried?: readonly Retried[];
 }
 
@@ -142,13 +142,12 @@ export interface Resumed {
   readonly unfinished: readonly (readonly [offset: number, deliveries: number])[];
   /** Those of them that the dispatcher has yet to dead-letter itself. */
   readonly held?: Advance['held'];
-  /** @internal */
   readonly backlog?: Advance['backlog'];
 }
 
 export interface TakeRequest extends Source {
   readonly stretch: DeliverableRange;
-  /** @internal If set, these are taken instead of `stretch`. */
+  /** If set, these are taken instead of `stretch`. */
   readonly retried?: RetriedOffsets;
   readonly consumer: string;
   readonly max: number;
@@ -189,9 +188,7 @@ export type HeartbeatResult = Member['topics'] | 'unknown' | 'full';
 export interface QueueSummary {
   readonly name: string;
   readonly members: number;
-  /** @internal */
   readonly needs?: { readonly kind: string; readonly all: readonly QueueNeed[] };
-  /** @internal */
   readonly retries?: readonly Retries[];
 }
 
@@ -219,14 +216,12 @@ export interface QueueFigures {
   readonly name: string;
   readonly hasOwnDeadLetterTopic: boolean;
   readonly members: number;
-  /** @internal */
   readonly pollers: number;
-  /** @internal */
   readonly hasHold: boolean;
   readonly totals: QueueTotals;
   readonly shards: readonly (Source & {
     readonly next: number;
-    /** @internal The number of messages below `next` that are available for delivery. */
+    /** The number of messages below `next` that are available for delivery. */
     readonly available: number;
     /** The first messages below `next` that are available for delivery. */
     readonly waiting: Resumed['unfinished'];

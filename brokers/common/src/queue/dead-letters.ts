@@ -135,7 +135,7 @@ export class DeadLetters {
     }
   }
 
-  /** @internal Tells which of a shard's dead letters were retried or dropped by now. */
+  /** Tells which of a shard's dead letters were retried or dropped by now. */
   async handledIn(shard: Shard): Promise<(offset: number) => boolean> {
     const { ask, storage } = this.#options;
     const pages = storage.topic('__queues') && (await ask(handledMarksId(shard), 'handled', sourceOf(shard)));

@@ -74,11 +74,8 @@ export class Queues {
   readonly deadLetters: DeadLetters;
   /** The figures of the queues that this node coordinates. */
   readonly source: QueueSource;
-  /** @internal */
   readonly holds: QueueHolds;
-  /** @internal */
   readonly linkedOffsets: LinkedOffsets;
-  /** @internal */
   readonly unfinishedLetters: UnfinishedLetters;
   readonly #options: HostOptions;
   readonly #letterClaims: LetterClaims;
@@ -114,7 +111,7 @@ export class Queues {
     const sources = {
       ...options,
       ask: this.#ask,
-      list: (filter: RequestOf<'list'>) => this.listMatching('all', filter),
+      list: (filter: RequestOf<'list'>) => this.list('all', filter),
     };
     this.#letterClaims = new LetterClaims(sources, this.deadLetters);
     this.unfinishedLetters = new UnfinishedLetters(sources, this.deadLetters);
@@ -272,12 +269,7 @@ export class Queues {
   }
 
   /** Lists the queues. With `here`, lists only those that this node coordinates. */
-  list(which: 'all' | 'here'): Promise<QueueSummary[]> {
-    return this.listMatching(which, {});
-  }
-
-  /** @internal */
-  async listMatching(which: 'all' | 'here', filter: RequestOf<'list'>): Promise<QueueSummary[]> {
+  async list(which: 'all' | 'here', filter: RequestOf<'list'> = {}): Promise<QueueSummary[]> {
     const { storage } = this.#options;
     const topic = storage.topic('__queues');
     if (topic === undefined) return [];
@@ -440,19 +432,6 @@ export class Queues {
       onError: (err) => logger.debug({ err }, 'queues cannot be opened yet'),
     });
   }
-}
-
-/** The published types leave out the members behind this function and the next two. */
-export function queuesReading(queues: Queues, topicId: string): Promise<QueueSummary[]> {
-  return queues.listMatching('all', { reading: topicId });
-}
-
-export function linkedOffsetsOf(queues: Queues): LinkedOffsets {
-  return queues.linkedOffsets;
-}
-
-export function unfinishedLettersOf(queues: Queues): UnfinishedLetters {
-  return queues.unfinishedLetters;
 }
 
 export function unknownQueue(name: string): RobustError {

@@ -66,11 +66,11 @@ export interface ReceiveOptions {
   readonly defaults?: Partial<QueueSettings> & { readonly deadLetterTopic: string };
   /** See {@link QueueSettings.isHttp}. */
   readonly isHttp?: boolean;
-  /** @internal Start offsets by shard, for a topic that the queue has not read yet. They override `from`. */
+  /** Start offsets by shard, for a topic that the queue has not read yet. They override `from`. */
   readonly startsIn?: ((topic: Shard['topic']) => Promise<ReadonlyMap<number, number>>) | undefined;
   readonly signal?: AbortSignal;
   /**
-   * @internal Awaited before messages are read and taken, with a name for the engine instances involved. The function
+   * Awaited before messages are read and taken, with a name for the engine instances involved. The function
    * that it returns is called if none are taken. Otherwise the caller releases what it has reserved.
    */
   readonly beforeRead?: ((instances: string) => Promise<() => void>) | undefined;

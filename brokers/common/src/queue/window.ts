@@ -27,7 +27,7 @@ const EXPIRED_PAGES_PER_STEP = 50;
 export interface DeliverableRange {
   readonly from: number;
   readonly to: number;
-  /** @internal The range is below the start of the log. */
+  /** The range is below the start of the log. */
   readonly isDeleted?: boolean;
   /** In ascending offset order. */
   readonly messages: readonly { readonly offset: number; readonly key?: number; readonly isExpired?: boolean }[];
@@ -65,7 +65,7 @@ export interface Advance {
   readonly changes: readonly Change[];
   /** Those of the unfinished messages in `changes` that the dispatcher has yet to dead-letter itself. */
   readonly held?: readonly (readonly [offset: number, reason: string])[] | undefined;
-  /** @internal Stored until `next` changes. */
+  /** Stored until `next` changes. */
   readonly backlog?: BacklogCount | undefined;
 }
 

@@ -135,13 +135,13 @@ export class SchemaCatalog {
     return mode === 'IMPORT' ? 'READONLY' : mode;
   }
 
-  /** @internal The effective mode, which may be `IMPORT`. */
+  /** The effective mode, which may be `IMPORT`. */
   registryMode(subject?: string): RegistryMode {
     const mode = this.ownMode() ?? 'READWRITE';
     return mode === 'READONLY_OVERRIDE' ? mode : (this.ownMode(subject) ?? mode);
   }
 
-  /** @internal The subject's own mode, or the default if one is set. */
+  /** The subject's own mode, or the default if one is set. */
   ownMode(subject?: string): RegistryMode | undefined {
     const { mode, isImporting } = this.ownSettings(subject);
     return mode === 'READONLY' && isImporting ? 'IMPORT' : mode;
@@ -190,7 +190,7 @@ export class SchemaCatalog {
     return { type, schema, imports };
   }
 
-  /** @internal The characters of a schema and of all that it refers to. */
+  /** The characters of a schema and of all that it refers to. */
   sizeOf(id: number): number {
     const schemas = new Set([this.find(id)]);
     for (const one of schemas)

@@ -16,7 +16,7 @@ export interface EncodedPayload {
   readonly side: Side;
   readonly bytes: Uint8Array;
   readonly headers?: CheckedRecord['headers'];
-  /** @internal Whether a mirror copied the record, if its offset is known. */
+  /** Whether a mirror copied the record, if its offset is known. */
   readonly isCopied?: boolean;
 }
 
@@ -64,7 +64,7 @@ const SOURCES_MS = 3000;
 
 /** Decodes keys and values with the schemas that the reader may see, in a thread that producers do not share. */
 export class RecordDecoder {
-  /** @internal Shared with the registry. It is created here because the constructor is public API. */
+  /** Shared with the registry. */
   readonly ids: SourceIds;
   readonly #store: SchemaStore;
   readonly #catalog: SchemaCatalog;

@@ -58,7 +58,6 @@ const MAX_BACKOFF_MS = 50;
 export class SchemaRegistry {
   readonly records: RecordCheck;
   readonly decoder: RecordDecoder;
-  /** @internal */
   readonly ids: SourceIds;
   readonly #options: StoreOptions;
   readonly #store: SchemaStore;
@@ -94,7 +93,7 @@ export class SchemaRegistry {
     return this.#catalog;
   }
 
-  /** @internal Without waiting for other nodes' latest changes. */
+  /** Without waiting for other nodes' latest changes. */
   get knownCatalog(): SchemaCatalog {
     return this.#catalog;
   }
@@ -116,7 +115,7 @@ export class SchemaRegistry {
   }
 
   /**
-   * @internal Adds a version with a given id, without checking its compatibility. Repeating it changes nothing.
+   * Adds a version with a given id, without checking its compatibility. Repeating it changes nothing.
    * @throws SCHEMA_IMPORT_REFUSED, SCHEMA_INVALID, SCHEMA_LIMIT, SUBJECT_INVALID, TIMEOUT
    */
   async import(name: string, schema: Schema, as: ImportedVersion, client?: SchemaClient): Promise<SubjectVersion> {
@@ -130,13 +129,13 @@ export class SchemaRegistry {
     });
   }
 
-  /** @internal The digest of the schema's normal form. @throws SCHEMA_INVALID, TIMEOUT */
+  /** The digest of the schema's normal form. @throws SCHEMA_INVALID, TIMEOUT */
   async normalOf(schema: Schema): Promise<string> {
     const context = { catalog: this.#catalog, thread: this.#thread, client: undefined, scope: { deleted: true } };
     return (await Candidate.of(schema, context)).content.normal;
   }
 
-  /** @internal Stores the result of a comparison with a source, unless the schema has been replaced since. */
+  /** Stores the result of a comparison with a source, unless the schema has been replaced since. */
   async setSameAt({ id, guid }: StoredSchema, source: string, isSame: boolean): Promise<void> {
     if (this.ids.isSameAt(id, source) === isSame) return;
     await this.#change(() => {
@@ -147,7 +146,7 @@ export class SchemaRegistry {
     });
   }
 
-  /** @internal Leaves ids unused that another registry may have given out. */
+  /** Leaves ids unused that another registry may have given out. */
   skipIds(count: number): Promise<void> {
     return this.#change(() => {
       const { head } = this.#store;
@@ -156,7 +155,7 @@ export class SchemaRegistry {
   }
 
   /**
-   * @internal Sets the mode of a subject, or the default mode.
+   * Sets the mode of a subject, or the default mode.
    * @throws SCHEMA_IMPORT_REFUSED if `IMPORT` would begin where versions exist, unless forced
    */
   setMode(name: string | undefined, mode: RegistryMode, isForced = false): Promise<void> {

@@ -1,6 +1,6 @@
 /** Brings back the schemas of a restored topic that have been deleted since its snapshot. */
 import { RobustError, type Topic } from '@robustmq/core';
-import type { InternalRegistry } from './internals.ts';
+import type { SchemaRegistry } from './registry.ts';
 import type { StoredSchema, Subject } from './schema.ts';
 import { ROW_CODEC } from './store.ts';
 import { subjectOf } from './topic-subjects.ts';
@@ -11,7 +11,7 @@ import { subjectOf } from './topic-subjects.ts';
  * @returns by subject that lacked versions: why they could not be restored, if so
  */
 export async function restoreSchemas(
-  registry: InternalRegistry,
+  registry: SchemaRegistry,
   rows: ReadonlyMap<string, Uint8Array>,
   topic: Pick<Topic, 'name' | 'settings' | 'internal'>,
   isDryRun: boolean,

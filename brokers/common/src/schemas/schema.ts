@@ -28,7 +28,7 @@ export interface SubjectSettings {
   /** A schema that differs from a version only in formatting counts as that version. */
   readonly normalize?: boolean;
   readonly mode?: SchemaMode;
-  /** @internal Turns `READONLY` into `IMPORT`. */
+  /** Turns `READONLY` into `IMPORT`. */
   readonly isImporting?: boolean;
 }
 
@@ -57,7 +57,7 @@ export interface StoredSchema extends Schema {
   readonly normal: string;
 }
 
-/** A stored schema with the fields that are not public API. */
+/** A stored schema with the fields that only the registry uses. */
 export interface SchemaRow extends StoredSchema {
   /** Its guid in the registry that it was imported from. */
   readonly importedGuid?: string;

@@ -13,7 +13,7 @@ export interface StoreOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** @internal Awaited before a new schema's id is returned. */
+  /** Awaited before a new schema's id is returned. */
   readonly added?: () => Promise<void> | undefined;
 }
 
@@ -110,7 +110,7 @@ export class SchemaStore {
     return this.allWithGuid(guid)[0];
   }
 
-  /** @internal An import can give one schema several ids. */
+  /** An import can give one schema several ids. */
   allWithGuid(guid: string): StoredSchema[] {
     return [...(this.#byGuid.get(guid) ?? [])].sort((a, b) => b.id - a.id);
   }

@@ -2,7 +2,7 @@
  * A group has one position in each queue, which two stores hold: remoting consumers commit an offset, and gRPC
  * consumers advance the RobustMQ queue of the group's name. The group has finished everything below the higher one.
  */
-import { linkedOffsetsOf, type QueueDetails, type QueuePosition } from '@robustmq/broker-common/internal/queue';
+import { type QueueDetails, type QueuePosition } from '@robustmq/broker-common/internal/queue';
 import type { Shard, Topic } from '@robustmq/core';
 import { Pace } from '@robustmq/core/internal/runtime';
 import { RocketError } from '../errors.ts';
@@ -25,11 +25,11 @@ export class GroupPositions {
 
   constructor(parts: ModelDependencies) {
     this.#parts = parts;
-    linkedOffsetsOf(parts.queues).resetListeners.add(this.#followReset);
+    parts.queues.linkedOffsets.resetListeners.add(this.#followReset);
   }
 
   close(): void {
-    linkedOffsetsOf(this.#parts.queues).resetListeners.delete(this.#followReset);
+    this.#parts.queues.linkedOffsets.resetListeners.delete(this.#followReset);
   }
 
   async list(caller: Caller, group: string, name?: string, queue?: number): Promise<readonly GroupPosition[]> {
@@ -112,16 +112,16 @@ export class GroupPositions {
   /** A commit below the previous one rewinds gRPC consumers. A remoting consumer that is only slower does not. */
   async #moveReceivers(group: string, shard: Shard, offset: number): Promise<void> {
     const { queues } = this.#parts;
-    const next = await linkedOffsetsOf(queues).next(group, shard);
+    const next = await queues.linkedOffsets.next(group, shard);
     if (next === undefined) return;
     if (offset < next && offset < ((await this.committedIn(group, shard)) ?? 0))
       await queues.reset(group, shard, offset);
-    else await linkedOffsetsOf(queues).skipTo(group, shard, Math.min(offset, (await shard.offsets()).lastStable));
+    else await queues.linkedOffsets.skipTo(group, shard, Math.min(offset, (await shard.offsets()).lastStable));
   }
 
   /** Adds no offset, because that would list a group of gRPC consumers as a pull group too. */
   readonly #followReset = async (group: string, shard: Shard, offset: number): Promise<void> => {
-    if ((await linkedOffsetsOf(this.#parts.queues).next(group, shard)) === undefined) return;
+    if ((await this.#parts.queues.linkedOffsets.next(group, shard)) === undefined) return;
     if ((await this.committedIn(group, shard)) !== undefined) await this.#store(group, shard, offset);
   };
 

@@ -2,7 +2,7 @@
  * Consumer groups. A group's settings are those of the RobustMQ queue (see `Queues`) with the same name. Offsets and
  * locks are stored in the RocketMQ broker's own state machine.
  */
-import { MAX_DELIVERIES, type QueueSettings, queuesReading } from '@robustmq/broker-common/internal/queue';
+import { MAX_DELIVERIES, type QueueSettings } from '@robustmq/broker-common/internal/queue';
 import { RobustError } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import type { ModelDependencies } from './dependencies.ts';
@@ -71,7 +71,7 @@ export class Groups {
     const shards = Array.from({ length: ctx.storage.topic(STATE_TOPIC)?.shards ?? 0 }, (_, shard) => ({ shard }));
     // consumers can subscribe to a topic that does not exist
     const topicId = topic && (ctx.storage.topic(toTopicName(topic) ?? '')?.id ?? '');
-    const listed = () => (topicId === undefined ? queues.list('all') : queuesReading(queues, topicId));
+    const listed = () => (topicId === undefined ? queues.list('all') : queues.list('all', { reading: topicId }));
     const lists = await Promise.all([
       withRetries(ctx, async () => (await listed()).map(({ name }) => name)),
       ...this.#members.map((members) => members.groups(topic)),

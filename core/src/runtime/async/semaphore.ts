@@ -1,7 +1,4 @@
-/**
- * A semaphore: limits the number of concurrent tasks. The others wait in FIFO order. Its signatures are public API,
- * because `@robustmq/broker-common` exports it as `Turns`.
- */
+/** Limits the number of concurrent tasks. The others wait in FIFO order. */
 export class Semaphore {
   #free: number;
   readonly #waiting: (() => void)[] = [];

@@ -43,7 +43,7 @@ export class OpenSegment {
   failure: StorageError | undefined;
   /** The segment already has a durable footer, which only needs rewriting. */
   hasFooter = false;
-  /** @internal It was replayed from the WAL, but an interrupted checkpoint round has left a footer. */
+  /** It was replayed from the WAL, but an interrupted checkpoint round has left a footer. */
   mayBeFinished = false;
   /**
    * The reason to suspect that lost WAL data belonged to this segment. A seal entry that matches the replayed end

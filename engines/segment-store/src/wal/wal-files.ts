@@ -84,7 +84,6 @@ export class WalFiles {
     return this.#files.some(isAvailable);
   }
 
-  /** @internal */
   get hasGranted(): boolean {
     return this.#files.some((file) => file.state === 'granted');
   }

@@ -241,7 +241,7 @@ export class Wal {
   }
 
   /**
-   * @internal Resumes a log that ran out of space while the disk still counts as full. Seals and deletions wait behind
+   * Resumes a log that ran out of space while the disk still counts as full. Seals and deletions wait behind
    * its entries, so otherwise retention could not free the reserve. Half of the free space is left to Meta.
    */
   retryWithin(freeBytes: number): void {

@@ -5,7 +5,6 @@ import {
   letterTopicsAmong,
   Queues,
   sourceIdOfLetterTopic,
-  unfinishedLettersOf,
 } from '@robustmq/broker-common/internal/queue';
 import { isStorageError, RobustError, type Topic } from '@robustmq/core';
 import { errorMessage, settlesWithin } from '@robustmq/core/internal/runtime';
@@ -72,7 +71,7 @@ export function confirmationRequired(message: string): RobustError {
 
 /** `dead ls` no longer lists such letters, so their topic seems to be finished with. */
 async function refuseRetried({ clock, services }: AdminContext, topic: Topic): Promise<void> {
-  const letters = unfinishedLettersOf(services.get(Queues));
+  const letters = services.get(Queues).unfinishedLetters;
   const retries = await retryWhileMoving(clock, () => letters.retriedFrom(topic)).catch((error: unknown) => {
     throw confirmationRequired(`Could not tell whether queues need its retried dead letters: ${errorMessage(error)}.`);
   });
@@ -80,7 +79,7 @@ async function refuseRetried({ clock, services }: AdminContext, topic: Topic): P
 }
 
 async function lossOf({ clock, services }: AdminContext, topic: Topic): Promise<DeletionLoss | undefined> {
-  const letters = unfinishedLettersOf(services.get(Queues));
+  const letters = services.get(Queues).unfinishedLetters;
   const ended = new AbortController();
   const counting = Promise.all([letters.count(topic, ended.signal), letters.retriedFrom(topic)]);
   const isCounted = await settlesWithin(clock, COUNT_TIMEOUT_MS, counting).catch(() => false);

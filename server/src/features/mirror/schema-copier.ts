@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { SCHEMA_LIMITS } from '@robustmq/broker-common/internal/schema-parsers';
-import { COMPATIBILITIES, type InternalRegistry, type StoredSchema } from '@robustmq/broker-common/internal/schemas';
+import { COMPATIBILITIES, type SchemaRegistry, type StoredSchema } from '@robustmq/broker-common/internal/schemas';
 import { RobustError } from '@robustmq/core';
 import { checkSchemaBody, importIn, schemaIn } from '../schemas/schema-json.ts';
 import { incompleteListing, type SourceRegistry } from './source-registry.ts';
@@ -32,12 +32,12 @@ interface ListedVersion {
 /** Copies subjects in import mode, and only compares them in any other. Any number of nodes can do so at once. */
 export class SchemaCopier {
   readonly #source: SourceRegistry;
-  readonly #registry: InternalRegistry;
+  readonly #registry: SchemaRegistry;
   readonly #name: string;
   readonly #isLate: boolean;
 
   /** @param isLate it adds the ids that cannot be imported as soft-deleted versions, which only readers use */
-  constructor(name: string, source: SourceRegistry, registry: InternalRegistry, isLate = false) {
+  constructor(name: string, source: SourceRegistry, registry: SchemaRegistry, isLate = false) {
     this.#isLate = isLate;
     this.#name = name;
     this.#source = source;

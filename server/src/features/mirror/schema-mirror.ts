@@ -1,4 +1,4 @@
-import type { InternalRegistry, WantedSchemas } from '@robustmq/broker-common/internal/schemas';
+import type { SchemaRegistry, WantedSchemas } from '@robustmq/broker-common/internal/schemas';
 import type { Finding } from '@robustmq/broker-kafka/internal/mirror';
 import { type Clock, type Logger, type Nodes, RobustError, type StorageAdapter, StorageError } from '@robustmq/core';
 import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
@@ -14,7 +14,7 @@ import { SourceRegistry } from './source-registry.ts';
 export interface SchemaMirrorOptions {
   readonly source: SourceConfig;
   readonly from: NonNullable<SourceConfig['schemaRegistry']>;
-  readonly registry: InternalRegistry;
+  readonly registry: SchemaRegistry;
   readonly storage: StorageAdapter;
   readonly clock: Clock;
   readonly logger: Logger;

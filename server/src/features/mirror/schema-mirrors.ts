@@ -1,4 +1,4 @@
-import { internalRegistry, type Schemas } from '@robustmq/broker-common/internal/schemas';
+import { type Schemas } from '@robustmq/broker-common/internal/schemas';
 import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { SchemaMirror, type SchemaMirrorOptions } from './schema-mirror.ts';
 
@@ -11,7 +11,7 @@ export async function attachSchemaMirrors(
   sources: readonly SourceConfig[],
   options: Pick<SchemaMirrorOptions, 'storage' | 'clock' | 'logger' | 'node' | 'nodes'>,
 ): Promise<SchemaMirrors> {
-  const registry = internalRegistry(await schemas.registry());
+  const registry = await schemas.registry();
   const mirrors = new Map<string, SchemaMirror>();
   for (const source of sources)
     if (source.schemaRegistry !== undefined)

@@ -1,6 +1,6 @@
 /** Schema registry routes that find a schema by its id or guid. */
 
-import type { InternalRegistry, StoredSchema } from '@robustmq/broker-common/internal/schemas';
+import type { SchemaRegistry, StoredSchema } from '@robustmq/broker-common/internal/schemas';
 import type { StorageAdapter } from '@robustmq/core';
 import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { Pace } from '@robustmq/core/internal/runtime';
@@ -17,7 +17,7 @@ const NUMERIC_ID = /^\d{1,10}$/;
 
 export function idRoutes(app: FastifyInstance, open: OpenRegistry, context: AdminContext): void {
   const { clock } = context;
-  const find = async (request: Request): Promise<{ registry: InternalRegistry; stored: StoredSchema }> => {
+  const find = async (request: Request): Promise<{ registry: SchemaRegistry; stored: StoredSchema }> => {
     const id = NUMERIC_ID.test(request.params.id) ? Number(request.params.id) : request.params.id;
     const registry = await open();
     const catalog = await registry.catalog(id);
@@ -76,7 +76,7 @@ export function idRoutes(app: FastifyInstance, open: OpenRegistry, context: Admi
 /** Refuses an id that may be a source's. Some deserializers send the subject, which names the topic that they read. */
 async function checkId(
   request: Request,
-  { ids }: InternalRegistry,
+  { ids }: SchemaRegistry,
   id: number,
   storage: StorageAdapter,
 ): Promise<void> {

@@ -1,6 +1,6 @@
 /** What the routes of the schema registry read from a request, and the permissions that it needs. */
 
-import type { InternalRegistry, Schema, SchemaRegistry } from '@robustmq/broker-common/internal/schemas';
+import type { Schema, SchemaRegistry } from '@robustmq/broker-common/internal/schemas';
 import { Pace } from '@robustmq/core/internal/runtime';
 import type { FastifyRequest } from 'fastify';
 import type { RequestChecks } from '../../admin/check-requests.ts';
@@ -15,7 +15,7 @@ export type Route = {
 };
 export type SchemaRoute = Route & { Body: SchemaBody };
 export type Request = FastifyRequest<Route>;
-export type OpenRegistry = () => Promise<InternalRegistry>;
+export type OpenRegistry = () => Promise<SchemaRegistry>;
 
 /**
  * Requires permission to alter each topic that uses the subject, directly or through a schema reference.

@@ -1,4 +1,4 @@
-import { internalRegistry, SCHEMA_TYPES, Schemas } from '@robustmq/broker-common/internal/schemas';
+import { SCHEMA_TYPES, Schemas } from '@robustmq/broker-common/internal/schemas';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { parseBody } from '../../admin/bodies.ts';
@@ -16,7 +16,7 @@ export const feature: NodeFeature = (app, context, { config }) => {
   schemaRoutes(app, context, async () => {
     // throws until the storage is served, by which time the mirror guards the ids
     if (config.sources?.some(({ schemaRegistry }) => schemaRegistry)) context.storage();
-    return internalRegistry(await context.services.get(Schemas).registry());
+    return await context.services.get(Schemas).registry();
   });
   subjectOverviewRoutes(app, context);
 };

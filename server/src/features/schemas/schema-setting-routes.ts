@@ -1,5 +1,5 @@
 /** Schema registry routes for the compatibility level and the mode. */
-import type { InternalCatalog, InternalRegistry } from '@robustmq/broker-common/internal/schemas';
+import type { SchemaCatalog, SchemaRegistry } from '@robustmq/broker-common/internal/schemas';
 import { RobustError } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow } from '../../admin/allow.ts';
@@ -17,7 +17,7 @@ const NOT_SET = { hint: 'Add ?defaultToGlobal=true to get the effective setting'
 
 /** Routes for the compatibility level of a subject, or for the default if the path names no subject. */
 export function configRoutes(app: FastifyInstance, open: OpenRegistry, context: AdminContext): void {
-  const configOf = (catalog: InternalCatalog, subject: string | undefined, orGlobal: boolean): object => {
+  const configOf = (catalog: SchemaCatalog, subject: string | undefined, orGlobal: boolean): object => {
     const own = catalog.ownSettings(subject);
     if (subject !== undefined && !orGlobal && (own.compatibility ?? own.normalize) === undefined)
       throw new RobustError('COMPATIBILITY_NOT_SET', `subject ${subject} has no compatibility of its own`, NOT_SET);
@@ -67,7 +67,7 @@ export function configRoutes(app: FastifyInstance, open: OpenRegistry, context: 
 
 /** Routes for the mode of a subject, or for the default if the path names no subject. */
 export function modeRoutes(app: FastifyInstance, open: OpenRegistry, context: AdminContext): void {
-  const modeOf = (catalog: InternalCatalog, subject: string | undefined, orGlobal: boolean): object => {
+  const modeOf = (catalog: SchemaCatalog, subject: string | undefined, orGlobal: boolean): object => {
     const mode = subject === undefined || orGlobal ? catalog.registryMode(subject) : catalog.ownMode(subject);
     if (mode === undefined) throw new RobustError('MODE_NOT_SET', `subject ${subject} has no mode of its own`, NOT_SET);
     return { mode };
@@ -117,7 +117,7 @@ function authorize(request: NamedRequest): void {
 }
 
 /** The registry, if the client may alter the topics that use the path's subject. @throws NOT_AUTHORIZED */
-async function openToConfigure(request: Request, open: OpenRegistry, context: AdminContext): Promise<InternalRegistry> {
+async function openToConfigure(request: Request, open: OpenRegistry, context: AdminContext): Promise<SchemaRegistry> {
   const subject: string | undefined = request.params.subject;
   const registry = await open();
   if (subject !== undefined) await allowChange(request, registry, context);

@@ -3,7 +3,6 @@
 import type { SubjectVersion } from '@robustmq/broker-common/internal/schema-parsers';
 import {
   type Compatibility,
-  internalRegistry,
   type RegistryMode,
   type SchemaCatalog,
   type SchemaReference,
@@ -118,7 +117,7 @@ export function subjectOverviewRoutes(app: FastifyInstance, context: AdminContex
       return {
         ...summaryOf(catalog, name, topics),
         isCompatibilityInherited: catalog.ownCompatibility(name) === undefined,
-        mode: internalRegistry(registry).knownCatalog.registryMode(name),
+        mode: registry.knownCatalog.registryMode(name),
         versions: page(versions.toReversed()),
         versionTotal: versions.length,
         shown: { ...version, type, schema, references, referencedBy: referrers.slice(0, MAX_LISTED) },
