@@ -21,6 +21,8 @@ export interface StoragePlacement {
 
   // ---- engines
 
+  /** Whether the users' topics are on more than one engine instance. The answer may be a second old. */
+  hasMixedEngines(): boolean;
   /** Whether the topic's engine stores new records where any node can read them, rather than only on the owner. */
   outlivesNode(topic: Topic): boolean;
   /** How the topic's new records are replicated, according to this node's local state. */

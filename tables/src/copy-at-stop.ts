@@ -1,8 +1,8 @@
 /** Lets tables catch up before their node stops. */
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { Shard, Topic } from '@robustmq/core';
-import { servicesOf, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
+import { settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import { NO_TABLE, tableSettingsOf } from '@robustmq/core/internal/settings';
-import { AppendFences } from '@robustmq/core/internal/shard';
 import { readLogEnds } from './backlog.ts';
 import type { TableContext } from './context.ts';
 import { lagOf } from './last-copy.ts';
@@ -58,7 +58,7 @@ export async function copyAtStop(
 async function copyRest(context: TableContext, writers: Writers, topic: Topic): Promise<boolean> {
   const { storage, clock, signal } = context;
   // the brokers have closed, but the Admin API and other nodes can still append to this node's shards
-  await servicesOf(storage).get(AppendFences)?.fence(topic.id, Number.POSITIVE_INFINITY, 'stop');
+  await servicesOf(storage).fences.fence(topic.id, Number.POSITIVE_INFINITY, 'stop');
   const ends = await readLogEnds(context, topic);
   if (ends.offsets.some((shard) => shard !== undefined && shard.lastStable < shard.committed))
     context.logger.warn(

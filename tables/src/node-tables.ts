@@ -1,7 +1,8 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { tableSubjectOf } from '@robustmq/broker-common/internal/schemas';
 import { isStorageError, type Meta, type Metrics, type Nodes } from '@robustmq/core';
-import { type Problem, registerPools, servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
-import { Holds, NO_TABLE, TABLE_CHUNKS_AT_ONCE, TABLE_HOLD, tableSettingsOf } from '@robustmq/core/internal/settings';
+import { type Problem, registerPools, settlesWithin } from '@robustmq/core/internal/runtime';
+import { NO_TABLE, TABLE_CHUNKS_AT_ONCE, TABLE_HOLD, tableSettingsOf } from '@robustmq/core/internal/settings';
 import { accountOf, rowsNotInLog, withRestMissed } from './accounting.ts';
 import { type LogEnds, lagsOf, readLogEnds, totalLag } from './backlog.ts';
 import { type TableContext, tableCounters } from './context.ts';
@@ -60,9 +61,7 @@ export class NodeTables implements Tables {
     this.#writers = new Writers(this.#context, options.nodeId);
     const fence = new TopicFence(this.#context, options.nodeId, options.nodes);
     const reuse = new NameReuse(this.#context);
-    servicesOf(options.storage)
-      .get(Holds)
-      ?.register(TABLE_HOLD, {
+    servicesOf(options.storage).holds.register(TABLE_HOLD, {
         beforeCreate: (name) => reuse.prepare(name),
         deleteWhenRead: (topic, remove) => deleteWhenCopied(this.#context, this.#writers, fence, topic, remove),
         from: ({ id, settings }, shard) => {

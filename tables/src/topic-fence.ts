@@ -1,9 +1,9 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { otherNodeIds } from '@robustmq/broker-common/internal/net';
 import { valueService } from '@robustmq/broker-common/internal/state';
 import { isStorageError, type Nodes, type Topic } from '@robustmq/core';
 import type { Service } from '@robustmq/core/internal/cluster';
-import { servicesOf, sleep } from '@robustmq/core/internal/runtime';
-import { AppendFences } from '@robustmq/core/internal/shard';
+import { sleep } from '@robustmq/core/internal/runtime';
 import type { TableContext } from './context.ts';
 
 const LEASE_MS = 15_000;
@@ -67,8 +67,8 @@ export class TopicFence {
   }
 
   async #applyHere({ topicId, holder, isRelease }: FenceRequest): Promise<boolean> {
-    const fences = servicesOf(this.#context.storage).get(AppendFences);
-    if (isRelease) fences?.release(topicId, holder);
-    return isRelease ?? (await fences?.fence(topicId, LEASE_MS, holder)) === true;
+    const { fences } = servicesOf(this.#context.storage);
+    if (isRelease) fences.release(topicId, holder);
+    return isRelease ?? (await fences.fence(topicId, LEASE_MS, holder));
   }
 }

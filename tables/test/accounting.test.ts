@@ -1,5 +1,4 @@
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { Readers } from '@robustmq/core/internal/shard';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { expect, test } from 'vitest';
 import { ChunkTally } from '../src/chunk-tally.ts';
 import { DAY_MS } from '../src/days.ts';
@@ -102,7 +101,7 @@ async function expireAroundFirst({ storage, clock, append }) {
   const { committed: from } = await storage.shard(topic, 0).offsets();
   const wants = ({ offset }) => (offset === from ? 'device' : undefined);
   const claims = async () => [{ topicId: topic.id, shard: 0, reader: 'device', from, wants }];
-  servicesOf(storage).get(Readers).register('test', { claims });
+  servicesOf(storage).readers.register('test', { claims });
   await append('t', ['owed', 'x'.repeat(500), 'y'.repeat(500)]);
   await clock.advance(2000);
   const wall = clock.wall.bind(clock);

@@ -99,7 +99,7 @@ const NOT_REGISTRIES = [
   // state of an object that cannot have a field for it
   'create-topic.ts reported',
   'held-batches.ts references',
-  'shared-services.ts foreignOwners',
+  'instance-backlog.ts byMemory',
   'waiter.ts bySignal',
 ];
 

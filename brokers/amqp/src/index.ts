@@ -1,7 +1,7 @@
 /** The broker for AMQP 0-9-1 and 1.0, built on a node's shards. */
 
 import { checkListeners } from '@robustmq/broker-common';
-import { AmqpPermissions } from '@robustmq/broker-common/internal/access';
+import { Access } from '@robustmq/broker-common/internal/access';
 import { Bridge } from '@robustmq/broker-common/internal/mqtt';
 import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
 import { CORE_VERSION } from '@robustmq/core/internal/runtime';
@@ -29,7 +29,7 @@ const amqp: BrokerDefinition<AmqpSettings> = defineBroker<AmqpSettings>({
     const broker = await AmqpBroker.open(ctx, { ...hosts, open: async (...who) => (await hosts.open(...who)).admit() });
     broker.management = openManagement(ctx, hosts, broker);
     broker.statusWarnings = () => [...hosts.topology.store.unapplied.warnings(), ...hosts.topology.limits.warnings()];
-    const permissions = AmqpPermissions.of(ctx.accessControl);
+    const permissions = Access.of(ctx.accessControl)?.store.amqp;
     if (permissions) permissions.ownerlessRoutes = () => ownerlessRoutes(hosts.topology);
     return broker;
   },

@@ -2,7 +2,6 @@ import { Access } from '@robustmq/broker-common/internal/access';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
-import { AccessStore } from '../src/access/access-store.ts';
 import { scramKeys } from '../src/access/scram.ts';
 
 const ADMIN = { role: 'admin', password: 'pencil' };
@@ -51,7 +50,7 @@ test.each([
 
 test.each([
   ['deleted', (access) => access.deleteUser('root')],
-  ['revoked', (access) => AccessStore.of(access).deleteUser('root', true)],
+  ['revoked', (access) => access.store.deleteUser('root', true)],
   ['given another role', (access) => access.setUser('root', { role: 'write' })],
   ['left without a password', (access) => access.setUser('root', { passwordHash: null })],
 ])('the last admin cannot be %s', async (_, change) => {

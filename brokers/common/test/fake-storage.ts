@@ -1,28 +1,7 @@
+import { SharedServices } from '@robustmq/core/internal/runtime';
+import { Readers } from '@robustmq/core/internal/shard';
 import { randomUUID } from 'node:crypto';
-import {
-  type AlterTopicOptions,
-  type AppendResult,
-  type CreateTopicOptions,
-  isStorageError,
-  nextOffset,
-  type ProducerState,
-  patchOffsetAndEpoch,
-  type ReadOptions,
-  readHeader,
-  type SegmentInfo,
-  type Shard,
-  type ShardFollower,
-  type ShardOffsets,
-  type ShardRead,
-  type StorageAdapter,
-  StorageError,
-  type StoragePlacement,
-  type StoredOnInstance,
-  type Topic,
-  type TopicEvent,
-  type TopicOverrides,
-  type TopicSettings,
-} from '@robustmq/core';
+import { type AlterTopicOptions, type AppendResult, type CreateTopicOptions, isStorageError, nextOffset, type ProducerState, patchOffsetAndEpoch, type ReadOptions, readHeader, type SegmentInfo, type Shard, type ShardFollower, type ShardOffsets, type ShardRead, type StorageAdapter, StorageError, type StoragePlacement, type StoredOnInstance, type Topic, type TopicEvent, type TopicOverrides, type TopicSettings, noopMetrics, systemClock } from '@robustmq/core';
 import { checkBatch } from '@robustmq/core/internal/batch';
 import { flatName } from '@robustmq/core/internal/topics';
 import type { TopicPolicy } from '../../../core/src/settings/policy.ts';
@@ -53,11 +32,17 @@ export class FakeStorage implements StorageAdapter {
   readonly #waiting = new Set<() => void>();
   #producerId = 1000;
 
+  readonly services = {
+    readers: new Readers({ clock: systemClock, metrics: noopMetrics, signal: new AbortController().signal }),
+    brokers: new SharedServices(),
+  };
+
   /** A standalone node with one engine. */
   readonly placement: StoragePlacement = {
     nodes: () => [],
     isIsolated: () => false,
     hasFormat: () => true,
+    hasMixedEngines: () => false,
     outlivesNode: () => false,
     replicationOf: () => ({ brokers: [1], copies: 1, healthyCopies: 1 }),
     maxBatchBytes: () => Number.MAX_SAFE_INTEGER,

@@ -1,4 +1,4 @@
-import { Access, AmqpPermissions, type AmqpVerdict } from '@robustmq/broker-common/internal/access';
+import { Access, type AmqpVerdict } from '@robustmq/broker-common/internal/access';
 import type { BrokerContext, Principal, Resource } from '@robustmq/core';
 import type { MqttSettings } from './settings.ts';
 
@@ -9,7 +9,7 @@ export function amqpRefusal(
   operation: 'read' | 'write',
   resource: Resource,
 ): string | undefined {
-  const user = AmqpPermissions.of(access)?.get(principal.name);
+  const user = Access.of(access)?.store.amqp.get(principal.name);
   if (user === undefined || !(access instanceof Access)) return undefined;
   const { allowed, rule, permission }: AmqpVerdict = access.explain(principal, operation, resource);
   if (allowed || rule !== undefined) return undefined;

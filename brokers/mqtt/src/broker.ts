@@ -1,3 +1,4 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { Duplex } from 'node:stream';
 import { identify } from '@robustmq/broker-common/internal/access';
 import { Publisher } from '@robustmq/broker-common/internal/log';
@@ -18,8 +19,7 @@ import type { Broker, BrokerContext, ConnectedClients, Listener, Principal, Reta
 import { MAX_DECOMPRESSED_BYTES } from '@robustmq/core/internal/batch';
 import { wouldAllow } from '@robustmq/core/internal/broker';
 import { hasOtherStores } from '@robustmq/core/internal/cluster';
-import { Pace, registerPools, servicesOf } from '@robustmq/core/internal/runtime';
-import { Readers } from '@robustmq/core/internal/shard';
+import { Pace, registerPools } from '@robustmq/core/internal/runtime';
 import { withAmqTopic } from './amq-topic.ts';
 import { amqpRefusal } from './amqp-refusal.ts';
 import { Bridges } from './bridges/bridges.ts';
@@ -110,7 +110,7 @@ export class MqttBroker implements Broker {
       metrics,
       maxPendingBytes: MAX_PENDING_BYTES,
       retryForMs: settings.publishRetryMs,
-      mayDrop: () => hasOtherStores({ storage, clock }),
+      mayDrop: () => hasOtherStores({ storage }),
     });
     const unroutable = metrics.counter(
       'robust_mqtt_unroutable_total',
@@ -177,7 +177,7 @@ export class MqttBroker implements Broker {
     const progress = ctx.meta && new GroupProgressStore({ meta: ctx.meta, storage, clock, random: ctx.random, logger });
     void progress?.deleteExpired();
     this.#readers = new SessionReaders(ctx, { host: sessions, mapping, progress });
-    servicesOf(storage).get(Readers)?.register('session', this.#readers, ctx.instance);
+    servicesOf(storage).readers.register('session', this.#readers, ctx.instance);
     const groups = new SharedGroups(this.#feed, clock, queues, progress);
     this.#groups = groups;
     const mayReadFrom: ConnectionServices['mayReadFrom'] = (principal, name, topic, filters) =>
@@ -280,7 +280,7 @@ export class MqttBroker implements Broker {
       mayHold: (topic, filter) => mapping.mayHold(topic, filter),
       userOf: (name) => userOfName(ctx, broker.#services, name),
     });
-    servicesOf(storage).set(CatchAllNames, names);
+    servicesOf(storage).brokers.set(CatchAllNames, names);
     try {
       ctx.authenticator?.onChange(() => void broker.#recheckPermissions());
       await broker.#bridges.start(broker.#services, broker.#readers);

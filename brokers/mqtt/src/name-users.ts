@@ -1,5 +1,5 @@
 /** Finds what uses an MQTT name in the catch-all topic, so that a new topic does not take the name away. */
-import { Access, AmqpPermissions, allowsTopicName, reachesNamedTopic } from '@robustmq/broker-common/internal/access';
+import { Access, allowsTopicName, reachesNamedTopic } from '@robustmq/broker-common/internal/access';
 import { DEFAULT_TENANT, filterMatches, swapSeparators } from '@robustmq/broker-common/internal/topics';
 import type { AccessRule, BrokerContext } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal/broker';
@@ -46,7 +46,7 @@ function hasLimitedRule({ config, accessControl: access }: Context, name: string
 
 /** The same for a permission in `amqpVirtualHost`. */
 function hasLimitedPermission({ accessControl, authorizer }: Context, name: string): boolean {
-  const permissions = AmqpPermissions.of(accessControl);
+  const permissions = Access.of(accessControl)?.store.amqp;
   const exchange = permissions?.mqttExchange;
   if (permissions === undefined || exchange === undefined) return false;
   const target = { ...exchange, routing: { key: swapSeparators(name), clientId: '' } };

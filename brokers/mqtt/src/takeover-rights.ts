@@ -1,4 +1,4 @@
-import { Access, AmqpPermissions } from '@robustmq/broker-common/internal/access';
+import { Access } from '@robustmq/broker-common/internal/access';
 import type { TopicMapping } from '@robustmq/broker-common/internal/mqtt';
 import type { BrokerContext, Principal } from '@robustmq/core';
 import { type Holder, userOf } from './session/holder.ts';
@@ -70,7 +70,7 @@ export class TakeoverRights {
   }
 
   #keyPatternOf({ name, clientId }: Principal, operation: Operation): string | undefined {
-    const permissions = AmqpPermissions.of(this.#access);
+    const permissions = Access.of(this.#access)?.store.amqp;
     const exchange = permissions?.mqttExchange;
     return exchange && permissions?.get(name)?.keyPattern(operation, exchange, clientId)?.[1];
   }

@@ -1,7 +1,6 @@
 /** Retention asks the sessions of all nodes. */
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { encodeBatch, systemClock } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { Readers } from '@robustmq/core/internal/shard';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { readAll } from '../../../core/test/storage/harness.ts';
 import { PersistentSession } from '../src/session/persistent-session.ts';
@@ -50,7 +49,7 @@ test("a session's message stays while its node is unreachable, and through failo
   first.link.call = (node, service, ...rest) =>
     service === 'mqtt.owed' ? Promise.reject(new Error('unreachable')) : call(node, service, ...rest);
   clock.shift = 9 * DAY;
-  const held = () => servicesOf(first.storage).get(Readers).held.list();
+  const held = () => servicesOf(first.storage).readers.held.list();
   await eventually(held).toMatchObject([{ reader: 'readers whose state cannot be read' }]);
   expect(await stored(first)()).toHaveLength(2);
   await second.kill();

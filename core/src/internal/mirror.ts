@@ -2,7 +2,7 @@
 
 export type { MirrorPosition, MirrorStop, SkippedRange, SourceDetails, SourceSettings } from '../broker/mirrored.ts';
 export { arrivalsOf } from '../mirror/arrivals.ts';
-export { isReserved, Mirrors, mirrorsOf } from '../mirror/mirrors.ts';
+export { Mirrors } from '../mirror/mirrors.ts';
 export { selects } from '../mirror/patterns.ts';
 export { ALL_UNCOPIED_STATE, UNCOPIED_DATA } from '../mirror/uncopied-state.ts';
 export { unmarkedAborts } from '../mirror/unmarked-aborts.ts';

@@ -12,6 +12,7 @@ export {
   type ShardLayout,
 } from '../storage/layout/report.ts';
 export { nameInMeta, type UsageContext } from '../storage/open-instance.ts';
+export { servicesOf } from '../storage/services.ts';
 export type { PauseRequest, PauseResponse } from '../storage/snapshot-pause.ts';
 export { openInternalStorage } from '../storage/storage.ts';
 export { TopicUsage } from '../storage/topic-usage.ts';

@@ -1,5 +1,4 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { StorageAdapter } from '../adapter.ts';
 import type {
   MirrorOrigin,
   MirrorPosition,
@@ -15,7 +14,6 @@ import { CHAINS, headCodec, headKey } from '../chain/chain.ts';
 import type { Shards } from '../cluster/shards.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { isStorageError, StorageError } from '../runtime/errors.ts';
-import { servicesOf } from '../runtime/shared-services.ts';
 import { getTopicHold } from '../settings/hold.ts';
 import { resolveSettings, valueAt } from '../settings/settings.ts';
 import { maxBatchBytesOf } from '../settings/tiers.ts';
@@ -37,18 +35,6 @@ export interface SourceTopic {
   readonly shards: number;
   readonly settings: SourceSettings;
   readonly details?: SourceDetails;
-}
-
-/** @throws NOT_SUPPORTED for a program's own adapter */
-export function mirrorsOf(storage: StorageAdapter): Mirrors {
-  const mirrors = servicesOf(storage).get(Mirrors);
-  if (mirrors === undefined) throw new StorageError('NOT_SUPPORTED', 'this storage cannot hold mirrored topics');
-  return mirrors;
-}
-
-/** Whether only a mirror may be created under this name. */
-export function isReserved(storage: StorageAdapter, name: string): boolean {
-  return servicesOf(storage).get(Mirrors)?.reservedFor(name) !== undefined;
 }
 
 /**

@@ -1,5 +1,4 @@
 import { Condition } from './async/condition.ts';
-import { SharedServices } from './shared-services.ts';
 
 /**
  * A share of the node's memory budget, for bytes that many owners hold temporarily. Code that accepts external input
@@ -8,8 +7,6 @@ import { SharedServices } from './shared-services.ts';
 export class MemoryShare {
   readonly name: string;
   readonly limit: number;
-  /** @internal */
-  readonly services: SharedServices = new SharedServices();
   #used = 0;
   #peak = 0;
   readonly #released = new Condition();

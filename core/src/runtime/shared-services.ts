@@ -18,17 +18,3 @@ export class SharedServices {
     this.#byClass.delete(type);
   }
 }
-
-/** For a program's own implementation of a public interface, which has no `services` and may be frozen. */
-const foreignOwners = new WeakMap<object, SharedServices>();
-
-/**
- * The services that a node's storage, request memory or `Access` owns. They are not in `BrokerContext`, because
- * programs build contexts by hand, and brokers on one storage must still share them.
- */
-export function servicesOf(owner: object): SharedServices {
-  if ('services' in owner && owner.services instanceof SharedServices) return owner.services;
-  const services = foreignOwners.get(owner) ?? new SharedServices();
-  foreignOwners.set(owner, services);
-  return services;
-}

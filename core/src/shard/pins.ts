@@ -32,7 +32,7 @@ export interface PinSource<Log = ChainView> {
 /** Keeps a segment in its store, also after its shard or topic is gone. @returns what the segment waits for */
 export type StorePin = (segment: Pick<SegmentRow, 'instance' | 'id'>) => string | false;
 
-/** Where features register their pins, each under a name: `servicesOf(storage).get(Pins)`. */
+/** Where features register their pins, each under a name: `servicesOf(storage).pins`. */
 export class Pins {
   readonly inShards: Map<string, PinSource> = new Map();
   readonly inStores: Map<string, StorePin> = new Map();

@@ -6,7 +6,7 @@ import type { EngineInstance } from '../engine/instance.ts';
 import type { StorageStatus } from '../engine/status.ts';
 import type { EngineErasure } from '../engine.ts';
 import type { Peer } from '../membership/peer.ts';
-import type { DeleteOptions, Holds } from '../settings/hold.ts';
+import type { DeleteOptions } from '../settings/hold.ts';
 import type { TopicPolicy, TopicRule } from '../settings/policy.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { Appended } from '../shard/options.ts';
@@ -14,6 +14,7 @@ import type { Shard, ShardOffsets } from '../shard.ts';
 import type { Topic, TopicOverrides } from '../topic.ts';
 import type { AlterOptions } from '../topics/changes.ts';
 import type { LayoutQuery, LayoutReport } from './layout/report.ts';
+import type { StorageServices } from './services.ts';
 import type { PauseRequest, PauseResponse } from './snapshot-pause.ts';
 
 /** A node's storage: the adapter that brokers use, and the operations that only the server calls. */
@@ -77,7 +78,7 @@ export interface Storage extends StorageAdapter, Peer {
 
 /** The storage as this repository's packages hold it. It may change in any release. */
 export interface InternalStorage extends Storage {
-  readonly holds: Holds;
+  readonly services: StorageServices;
   /** For the parts of core that write chains themselves. */
   readonly environment: ShardEnvironment;
   alterTopic(name: string, changes: TopicOverrides, options?: AlterOptions): Promise<Topic>;

@@ -6,6 +6,8 @@ import type { Topic } from '../topic.ts';
 import type { StoredBytes } from '../topics/stored.ts';
 import type { TopicTable } from '../topics/table.ts';
 
+const SCAN_INTERVAL_MS = 1000;
+
 interface PlacementParts {
   readonly table: TopicTable;
   readonly stored: StoredBytes;
@@ -17,6 +19,7 @@ interface PlacementParts {
 export class NodePlacement implements StoragePlacement {
   readonly #environment: ShardEnvironment;
   readonly #parts: PlacementParts;
+  #lastScan = { isMixed: false, validUntil: Number.NEGATIVE_INFINITY };
 
   constructor(environment: ShardEnvironment, parts: PlacementParts) {
     this.#environment = environment;
@@ -33,6 +36,16 @@ export class NodePlacement implements StoragePlacement {
 
   hasFormat(format: number): boolean {
     return this.#parts.format() >= format;
+  }
+
+  hasMixedEngines(): boolean {
+    const now = this.#environment.clock.monotonic();
+    if (this.#lastScan.validUntil <= now) {
+      const engines = new Set<string>();
+      for (const { internal, settings } of this.#parts.table.all()) if (!internal) engines.add(settings.engine);
+      this.#lastScan = { isMixed: engines.size > 1, validUntil: now + SCAN_INTERVAL_MS };
+    }
+    return this.#lastScan.isMixed;
   }
 
   outlivesNode({ settings }: Topic): boolean {

@@ -1,3 +1,4 @@
+import { type StorageServices } from './services.ts';
 import type {
   AlterTopicOptions,
   AppendCapacity,
@@ -12,8 +13,6 @@ import { Manifests } from '../archive/manifests.ts';
 import { UNLISTED_COPY_PIN } from '../archive/moves/moved-sources.ts';
 import { Moves } from '../archive/moves/moves.ts';
 import { archiveHooks } from '../archive/moves/tiers.ts';
-import { RestoreChecks } from '../archive/restore-checks.ts';
-import { SchemaCopies } from '../archive/schema-copies.ts';
 import { type ArchiveStatus, archiveStatusOf } from '../archive/status.ts';
 import type { InternalTopic } from '../broker/internal-names.ts';
 import type { Listener } from '../broker.ts';
@@ -40,19 +39,16 @@ import { settlesWithin } from '../runtime/async/timeout.ts';
 import { StorageError } from '../runtime/errors.ts';
 import { SharedServices } from '../runtime/shared-services.ts';
 import type { Timer } from '../runtime/world.ts';
-import { type DeleteOptions, Holds } from '../settings/hold.ts';
+import { type DeleteOptions } from '../settings/hold.ts';
 import { policyFor, type TopicPolicy, type TopicRule } from '../settings/policy.ts';
 import { ruleOf } from '../settings/settings.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
 import type { LogEnvironment } from '../shard/log-parts.ts';
 import type { Appended, StorageOptions } from '../shard/options.ts';
-import { Pins } from '../shard/pins.ts';
 import { offsetsWithGaps } from '../shard/read/reading.ts';
-import { Readers } from '../shard/readers/readers.ts';
 import { LogShard } from '../shard/shard.ts';
 import { recordAllOn } from '../shard/write/acknowledged-end.ts';
-import { AppendFences } from '../shard/write/append-fences.ts';
 import { erasureDelayMs } from '../shard/write/segment-age.ts';
 import type { Shard, ShardOffsets } from '../shard.ts';
 import type { Topic, TopicOverrides } from '../topic.ts';
@@ -117,9 +113,8 @@ export async function openInternalStorage(options: StorageOptions & LeaseContext
 }
 
 class NodeStorage implements InternalStorage {
-  readonly services: SharedServices = new SharedServices();
+  readonly services: StorageServices;
   readonly placement: StoragePlacement;
-  readonly holds: Holds;
   readonly #environment: LogEnvironment;
   readonly #pause: SnapshotPause;
   readonly #stopping = new AbortController();
@@ -159,23 +154,20 @@ class NodeStorage implements InternalStorage {
         hiddenAgeMs: (topicId) => this.#manifests.hiddenAgeMs(topicId),
       }),
     });
-    const pins = this.services.set(Pins, this.#environment.pins);
+    const { pins, holds, fences, durableReaders } = this.#environment;
     this.#pause.register(pins, clock);
     pins.inShards.set('unlisted copy', UNLISTED_COPY_PIN);
     const isListed = (segment: { readonly instance: string; readonly id: string }) =>
       !this.#manifests.mayDelete(segment);
-    const kept = this.services.set(KeptSegments, new KeptSegments(this.#environment, isListed));
+    const kept = new KeptSegments(this.#environment, isListed);
     // a manifest may list a segment with references for another topic, and a chain that drops it does not delete it
     pins.inStores.set('manifest', (one) => !kept.ids.has(one.id) && isListed(one) && "the archive's next manifest");
     pins.inStores.set('lease', ({ instance }) => this.#isSpared(instance, options) && "the store's previous owner");
-    this.holds = this.services.set(Holds, this.#environment.holds);
-    this.services.set(Readers, this.#environment.durableReaders);
-    this.services.set(AppendFences, this.#environment.fences);
     this.#table = new TopicTable(options, policyFor(options.policy, options.engines));
     this.#producerIds = new ProducerIds(
       options.meta,
       options.random,
-      () => this.services.get(Mirrors)?.hasSources === true,
+      () => this.services.mirrors.hasSources,
     );
     this.#shards = new Shards(this.#environment, this.#table, () => this.#producerIds.next());
     this.placement = new NodePlacement(this.#environment, {
@@ -197,11 +189,19 @@ class NodeStorage implements InternalStorage {
       referencesChanged: () => kept.changed(),
       pause: () => sleep(this.#environment, 1000),
     });
-    this.services.set(RestoreChecks, this.#manifests.checks);
-    this.services.set(SchemaCopies, this.#manifests.schemas);
     this.#changes = new TopicChanges(this.#environment, this.#table);
     const listed = (topic: Topic): Promise<void> => this.#manifests.waitUntilListed(topic);
-    this.services.set(Mirrors, new Mirrors(this.#environment, this.#table, this.#changes, this.#shards, listed));
+    this.services = {
+      readers: durableReaders,
+      holds,
+      pins,
+      fences,
+      keptSegments: kept,
+      restoreChecks: this.#manifests.checks,
+      schemaCopies: this.#manifests.schemas,
+      mirrors: new Mirrors(this.#environment, this.#table, this.#changes, this.#shards, listed),
+      brokers: new SharedServices(),
+    };
     this.#background = new Background({
       environment: this.#environment,
       table: this.#table,
@@ -335,7 +335,7 @@ class NodeStorage implements InternalStorage {
       await this.#manifests.waitUntilListed(topic);
       this.#background.runFor('upkeep', topic.id);
     };
-    await this.holds.deleteWhenRead(topic, remove, options);
+    await this.services.holds.deleteWhenRead(topic, remove, options);
   }
 
   topic(name: string): Topic | undefined {

@@ -1,6 +1,5 @@
+import { servicesOf } from '../../src/storage/services.ts';
 import { systemClock } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { Readers } from '@robustmq/core/internal/shard';
 import { expect, test, vi } from 'vitest';
 import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { at, committedOf } from './source-log.ts';
@@ -120,7 +119,7 @@ test("after a promotion, the source's seven days wait for durable readers", asyn
   await world.copySegments(0, 0, 0);
   await world.promote();
   const claims = async () => [{ topicId: world.topic.id, shard: 0, reader: 'queue', from: 1 }];
-  servicesOf(world.storage).get(Readers).register('queue', { claims });
+  servicesOf(world.storage).readers.register('queue', { claims });
   expect(await world.keptAfter(9)).toMatch(/^1\b.*2/);
 });
 
@@ -134,7 +133,7 @@ test.each([
     await world.copySegments(9, 8, 1);
     const lose = vi.fn(async () => {});
     const claims = async () => [{ topicId: world.topic.id, shard: 0, reader: 'queue', from: 1, lose }];
-    servicesOf(world.storage).get(Readers).register('queue', { claims });
+    servicesOf(world.storage).readers.register('queue', { claims });
     await world.mirrors.followLogStart(world.shard, 2);
     await expect.poll(() => world.keptAfter(0.01)).toBe(kept);
     expect(lose).toHaveBeenCalledTimes(kept === '2' ? 1 : 0);
@@ -145,7 +144,7 @@ test('a mirror deletes nothing while its readers cannot answer', async () => {
   const world = await openMirror({ retention: { ms: 7 * DAY, bytes: -1 } });
   await world.copySegments(9, 8, 1);
   const claims = vi.fn().mockRejectedValue(new Error('a node is down'));
-  servicesOf(world.storage).get(Readers).register('queue', { claims });
+  servicesOf(world.storage).readers.register('queue', { claims });
   await world.mirrors.followLogStart(world.shard, 2);
   expect(await world.keptAfter(0.01)).toBe('0 1 2');
   claims.mockResolvedValue([]);

@@ -1,6 +1,6 @@
+import { servicesOf } from '../../src/storage/services.ts';
 import { decodeRecords, encodeBatch, forEachBatch, patchOffsetAndEpoch } from '@robustmq/core';
 import { isControl, isTransactional } from '@robustmq/core/internal/batch';
-import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { writeCrc } from '../../src/batch/check.ts';
 import { viewOf } from '../../src/batch/header.ts';
 import { encodeEnd, endingOf } from '../../src/batch/transactions/control-batch.ts';
@@ -27,7 +27,7 @@ export function marker(base, producerId, ending, more = {}) {
 }
 
 export async function mirrorOn(storage, name = 't', settings = {}) {
-  const mirrors = mirrorsOf(storage);
+  const { mirrors } = servicesOf(storage);
   const topic = storage.topic(name) ?? (await mirrors.create(name, ORIGIN, { shards: 1, settings }));
   const shard = storage.shard(topic, 0);
   const promote = async () => {

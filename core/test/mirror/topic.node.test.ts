@@ -59,7 +59,7 @@ test("records are deleted with the source's, once the table has them, and not by
   const { shard, mirrors, storage, promote } = await openWorld({ retention: { ms: DAY_MS } });
   await copySegments(shard, [at(0, 'a', daysAgo(9)), at(1, 'b', daysAgo(9)), at(2, 'c', daysAgo(9))]);
   await upkeep(shard.log);
-  storage.holds.register(TABLE_HOLD, { from: () => 1 });
+  storage.services.holds.register(TABLE_HOLD, { from: () => 1 });
   await storage.alterTopic('t', { table: {} });
   await mirrors.followLogStart(shard, 2);
   expect(await committedOf(shard)).toBe('1:b 2:c');

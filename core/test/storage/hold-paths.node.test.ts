@@ -41,7 +41,7 @@ async function offsetsLeft({ overrides, copied }, remove) {
   onTestFinished(() => world.close());
   const { storage } = world.node;
   await storage.createTopic('t', { overrides: { ...overrides, segment: { bytes: 1024 } } });
-  if (copied !== undefined) storage.holds.register(TABLE_HOLD, { from: () => copied });
+  if (copied !== undefined) storage.services.holds.register(TABLE_HOLD, { from: () => copied });
   const shard = await world.shard();
   const maintain = async (changes) => {
     await storage.alterTopic('t', changes);
@@ -105,5 +105,5 @@ test.each([
 });
 
 function trimAs(reader) {
-  return ({ storage, shard, end }) => storage.holds.trim(shard.topic, shard, end, reader);
+  return ({ storage, shard, end }) => storage.services.holds.trim(shard.topic, shard, end, reader);
 }

@@ -1,8 +1,8 @@
+import { servicesOf } from '../../src/storage/services.ts';
 import { encodeBatch } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
 import { holdAnnotations } from '@robustmq/core/internal/settings';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { isPinned, Pins } from '../../src/shard/pins.ts';
+import { isPinned } from '../../src/shard/pins.ts';
 import { deleteSegment } from '../../src/shard/upkeep/deletion.ts';
 import { pinsOn } from '../../src/shard/upkeep/pinned.ts';
 import { relievePressure } from '../../src/shard/upkeep/pressure.ts';
@@ -34,7 +34,7 @@ async function open({ isFull = false, overrides = {}, batchOptions = (_offset) =
   const isStored = async ({ instance, id }) =>
     (await world.instances.get(instance).engine.list({ prefix: id, limit: 1 })).length > 0;
   const waits = async () => (await shard.segments()).flatMap(({ waitsFor = [] }) => waitsFor);
-  return { world, storage, shard, log, maintain, isStored, waits, pins: servicesOf(storage).get(Pins) };
+  return { world, storage, shard, log, maintain, isStored, waits, pins: servicesOf(storage).pins };
 }
 
 /** Each does its action to the oldest segment, if it may. It returns whether it did. */

@@ -1,7 +1,6 @@
+import { servicesOf } from '../../src/storage/services.ts';
 import { encodeBatch, StorageError } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
 import { holdAnnotations } from '@robustmq/core/internal/settings';
-import { Readers } from '@robustmq/core/internal/shard';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ArchiveWorld } from './archive-world.ts';
 
@@ -30,7 +29,7 @@ async function open({ overrides = {}, segments = 4 } = {}) {
     world,
     claims: [],
     failure: undefined,
-    readers: () => servicesOf(world.node.storage).get(Readers),
+    readers: () => servicesOf(world.node.storage).readers,
     register(kind = {}) {
       const claims = async ([{ topic }]) => {
         if (site.failure) throw site.failure;

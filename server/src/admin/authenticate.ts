@@ -1,11 +1,4 @@
-import {
-  type Access,
-  AccessStore,
-  isUnexpandedPassword,
-  rulesOutdated,
-  UNEXPANDED_PASSWORD,
-  usersNotLoaded,
-} from '@robustmq/broker-common/internal/access';
+import { type Access, isUnexpandedPassword, rulesOutdated, UNEXPANDED_PASSWORD, usersNotLoaded } from '@robustmq/broker-common/internal/access';
 import { certifiedName } from '@robustmq/broker-common/internal/net';
 import { type Principal, RobustError } from '@robustmq/core';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
@@ -64,7 +57,7 @@ export function authenticateClients(app: FastifyInstance, access: Access, guard:
       if (client !== undefined && refusalOf(request, client) === undefined) request.client = client;
       return;
     }
-    const store = AccessStore.of(access);
+    const store = access.store;
     if (!(request.method === 'GET' && STATUS_ROUTES.includes(request.routeOptions.url))) {
       if (store.isOutdated) throw rulesOutdated();
       if (!store.isLoaded && access.anonymous !== 'admin') throw usersNotLoaded();

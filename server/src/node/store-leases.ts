@@ -14,8 +14,6 @@ import {
   resumeFromBackup,
   type SegmentQuery,
 } from '@robustmq/core/internal/recovery';
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { AppendFences } from '@robustmq/core/internal/shard';
 import type { InternalStorage } from '@robustmq/core/internal/storage';
 import type { CommonContext } from './feature-steps.ts';
 import type { NodeEngines } from './node-engines.ts';
@@ -67,8 +65,7 @@ export async function takeOverStores(parts: NodeParts, common: TakeOverContext, 
 /** A copy would hand out offsets that the original has used. */
 export function failIfCopy({ services, readiness }: NodeParts, storage: InternalStorage): void {
   services.get(StoreLeases).onLateRefusal((error) => {
-    const fences = servicesOf(storage).get(AppendFences);
-    if (fences !== undefined) fences.permanent = error;
+    storage.services.fences.permanent = error;
     readiness.fail(describeError(error));
   });
 }

@@ -1,10 +1,8 @@
 import { readdir, readFile } from 'node:fs/promises';
-import { AccessStore } from '@robustmq/broker-common/internal/access';
 import { DelayedMessages } from '@robustmq/broker-common/internal/delayed';
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { Schemas } from '@robustmq/broker-common/internal/schemas';
 import { systemClock } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
 import { expect, onTestFinished, test } from 'vitest';
 import { AdminServer } from '../../src/admin/server.ts';
 import { nodeFeatures } from '../../src/features/registry.ts';
@@ -54,8 +52,8 @@ async function serverFor(login) {
       return false;
     },
     wouldAllow: (...question) => access.check(...question),
+    store: { isLoaded: true, isOutdated: false },
   };
-  servicesOf(access).set(AccessStore, { isLoaded: true, isOutdated: false });
   const groups = () => ({
     list: async () => [{ group: 'g', state: 'Empty', members: 0 }],
     committed: async function* () {},

@@ -1,5 +1,5 @@
 /** Imports the users and permissions of a definitions file. An item that throws is reported as skipped. */
-import { AccessStore, hasSamePassword, type UserRow } from '@robustmq/broker-common/internal/access';
+import { hasSamePassword, type UserRow } from '@robustmq/broker-common/internal/access';
 import { AmqpError } from '../errors.ts';
 import { Accounts, ADMIN_TAG } from './accounts.ts';
 import { badRequest, type Call } from './call.ts';
@@ -34,7 +34,7 @@ type Skip = (reason: string) => void;
 /** The first user ends anonymous access, and with it an anonymous import, half way through. */
 export function checkCallerStaysAdmin(call: Call, users: readonly Json[]): void {
   if (users.every(({ name }) => name === 'guest') || !Accounts.areSupported(call)) return;
-  if (AccessStore.of(new Accounts(call).access).awaitsFirstAdmin)
+  if (new Accounts(call).access.store.awaitsFirstAdmin)
     throw badRequest(
       "nothing was imported: the file's users turn logins on. Run robust-server user add admin --role admin, and import as that user",
     );
@@ -88,7 +88,7 @@ async function conflictOf(
 ): Promise<string | undefined> {
   if (name === 'guest') return undefined;
   if (row === undefined)
-    return AccessStore.of(new Accounts(call).access).isRevoked(name) ? 'this name was revoked' : undefined;
+    return new Accounts(call).access.store.isRevoked(name) ? 'this name was revoked' : undefined;
   const isFromManagementApi = row.attributes?.amqp !== undefined;
   if (isFromManagementApi && (row.role === 'none' || row.role === 'admin') && !usersWithRules.has(name))
     return undefined;

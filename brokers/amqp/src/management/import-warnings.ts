@@ -1,6 +1,5 @@
 /** Finds where the users of a definitions file may do more here than on RabbitMQ, or lose MQTT. */
 
-import { AmqpPermissions } from '@robustmq/broker-common/internal/access';
 import { Bridge } from '@robustmq/broker-common/internal/mqtt';
 import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
 import { TOPIC_EXCHANGE } from '../bridge/names.ts';
@@ -19,7 +18,7 @@ export async function importWarnings(
   if (names.size === 0 || !Accounts.areSupported(call)) return [];
   const accounts = new Accounts(call);
   const { access } = accounts;
-  const permissions = AmqpPermissions.of(access);
+  const permissions = access.store.amqp;
   const users = (await accounts.list()).filter(({ name }) => names.has(name));
   const usersWith = (matches: (user: (typeof users)[number]) => boolean): string[] =>
     users.filter(matches).map(({ name }) => name);
@@ -29,7 +28,7 @@ export async function importWarnings(
     ({ effect, user }) => effect === 'allow' && (names.has(user) || user === '*' || user === ANONYMOUS.name),
   );
   const mayUseMqtt = (name: string): boolean => {
-    const user = permissions?.get(name);
+    const user = permissions.get(name);
     const patterns = user?.row.permissions.flatMap(({ write, read }) => [write, read]) ?? [];
     return patterns.some((pattern) => user?.matches(pattern, TOPIC_EXCHANGE));
   };
@@ -53,11 +52,11 @@ export async function importWarnings(
     ],
     [
       'a name without a stored user also gets the role from its token, the login hook or access.external',
-      [...names].filter((name) => !access.hasUser(name) && permissions?.get(name) !== undefined),
+      [...names].filter((name) => !access.hasUser(name) && permissions.get(name) !== undefined),
     ],
     [
       'users without a management tag may use the management API for the names that their permissions match',
-      usersWith(({ name, tags }) => !!permissions?.get(name) && !tags.some((tag) => MANAGEMENT_TAGS.includes(tag))),
+      usersWith(({ name, tags }) => !!permissions.get(name) && !tags.some((tag) => MANAGEMENT_TAGS.includes(tag))),
     ],
     [
       'permissions allow nothing over MQTT until you set brokers.mqtt.amqpVirtualHost to their virtual host',

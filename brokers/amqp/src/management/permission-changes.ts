@@ -1,9 +1,4 @@
-import {
-  AmqpPermissions,
-  type HostPermission,
-  type PermissionsRow,
-  type TopicPermission,
-} from '@robustmq/broker-common/internal/access';
+import { AmqpPermissions, type HostPermission, type PermissionsRow, type TopicPermission, Access } from '@robustmq/broker-common/internal/access';
 import { permissionsIn, TranslatedPermissions } from '../stored/translated-permissions.ts';
 import { Accounts, type User } from './accounts.ts';
 import { badRequest, type Call } from './call.ts';
@@ -17,7 +12,7 @@ export class Permissions {
 
   /** Callers check for `alter` first. */
   constructor(call: Call) {
-    const store = AmqpPermissions.of(call.managed.ctx.accessControl);
+    const store = Access.of(call.managed.ctx.accessControl)?.store.amqp;
     if (store === undefined) throw badRequest('this node does not manage users');
     this.#call = call;
     this.#store = store;

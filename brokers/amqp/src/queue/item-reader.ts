@@ -1,5 +1,5 @@
 import { deliveredRecordOf, type OnOmitted, omissionsIn } from '@robustmq/broker-common/internal/log';
-import type { RecordHeader, Shard, StoredRecord } from '@robustmq/core';
+import { type RecordHeader, type Shard, type StoredRecord, type StorageAdapter } from '@robustmq/core';
 import type { RecordCursor } from '@robustmq/core/internal/batch';
 import { expiresAt } from '@robustmq/core/internal/broker';
 import { type Message, tableSizeInMemory } from '../model/message.ts';
@@ -24,7 +24,7 @@ export class ItemReader {
   readonly #omitted: OnOmitted;
   #last: { readonly stored: Uint8Array; readonly envelope: Envelope } | undefined;
 
-  constructor(shard: Shard, spec: QueueSpec, storage: object) {
+  constructor(shard: Shard, spec: QueueSpec, storage: StorageAdapter) {
     this.#omitted = omissionsIn(storage, shard);
     this.#shard = shard;
     this.#spec = spec;

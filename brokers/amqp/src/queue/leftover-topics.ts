@@ -1,9 +1,10 @@
 /** Deletes the topic of a deleted queue once its records are no longer needed: with the queue if possible, or later. */
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { endOfTopic, LEFTOVER_ANNOTATION } from '@robustmq/broker-common/internal/topics';
 import { type BrokerContext, isStorageError, type Topic } from '@robustmq/core';
 import { lagFrom } from '@robustmq/core/internal/broker';
-import { Backoff, Semaphore, servicesOf, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
+import { Backoff, Semaphore, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import { type DeleteOptions, getTopicHold } from '@robustmq/core/internal/settings';
 import { firstOwed } from './trimming.ts';
 
@@ -116,7 +117,7 @@ export class LeftoverTopics {
       return waitsForRetention || (await firstOwed(storage, shard, offsets.committed)) !== undefined;
     });
     if ((await Promise.all(answers)).includes(true)) return true;
-    const queues = servicesOf(storage).get(Queues);
+    const queues = servicesOf(storage).brokers.get(Queues);
     return hasHadRecords && queues !== undefined && (await queues.unfinishedLetters.mayReturnTo(topic));
   }
 

@@ -1,7 +1,7 @@
 /** Reports the AMQP queues and streams of this node to operators. */
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { mergeByAge, peekShards, type QueueContents, QueueLookup } from '@robustmq/broker-common/internal/queue';
 import type { QueueKey, QueueReport, QueueSource, ReadyMessage, Topic, UnreadRange } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import { toRecord } from '../record/record.ts';
 import { isReplyQueue } from '../topology/reply-names.ts';
@@ -31,7 +31,7 @@ export class AmqpSource implements QueueSource, QueueLookup {
     this.#shared = shared;
     this.#broker = broker === DEFAULT_BROKER ? undefined : broker;
     this.#handles = handles;
-    if (broker === DEFAULT_BROKER) servicesOf(shared.storage).set(QueueLookup, this);
+    if (broker === DEFAULT_BROKER) servicesOf(shared.storage).brokers.set(QueueLookup, this);
   }
 
   async *reports(): AsyncIterable<QueueReport> {

@@ -1,9 +1,8 @@
 /** Removes the messages that a queue has finished from its topic, as far as the topic's other readers allow. */
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { CREATED_FOR_ANNOTATION, SHARED_TOPIC, shouldBeShared } from '@robustmq/broker-common/internal/topics';
 import type { Shard, StorageAdapter, Topic } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { Holds, isRetentionWritten } from '@robustmq/core/internal/settings';
-import { Readers } from '@robustmq/core/internal/shard';
+import { isRetentionWritten } from '@robustmq/core/internal/settings';
 import { resetsOf } from '../stored/replaced-settings.ts';
 import type { QueueSpec } from './spec.ts';
 import { isCreatedFor, moveHold } from './topic-claim.ts';
@@ -41,7 +40,7 @@ export async function releaseFinished(
 
 /** The first offset below `before` that another reader is owed. @throws if that is unknown */
 export async function firstOwed(storage: StorageAdapter, shard: Shard, before: number): Promise<number | undefined> {
-  return (await servicesOf(storage).get(Readers)?.firstOwed(shard, before))?.offset;
+  return (await servicesOf(storage).readers.firstOwed(shard, before))?.offset;
 }
 
 /** @returns false if another reader is owed a record below `floor` */
@@ -51,8 +50,6 @@ async function trim(storage: StorageAdapter, { identity }: QueueSpec, shard: Sha
   // an operator may have given the topic a retention meanwhile
   const topic = storage.topicById(shard.topic.id);
   if (topic === undefined || !isCreatedFor(topic, identity)) return true;
-  await (servicesOf(storage)
-    .get(Holds)
-    ?.trim(topic, shard, owed ?? floor, identity.id) ?? shard.trim(owed ?? floor));
+  await servicesOf(storage).holds.trim(topic, shard, owed ?? floor, identity.id);
   return owed === undefined;
 }

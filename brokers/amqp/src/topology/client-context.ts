@@ -1,9 +1,4 @@
-import {
-  AmqpPermissions,
-  type AmqpResource,
-  type AmqpTarget,
-  type TaggedResource,
-} from '@robustmq/broker-common/internal/access';
+import { AmqpPermissions, type AmqpResource, type AmqpTarget, type TaggedResource, Access } from '@robustmq/broker-common/internal/access';
 import type { BrokerContext, Operation, Principal, Resource } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal/broker';
 import { AmqpError } from '../errors.ts';
@@ -34,7 +29,7 @@ export class ClientContext {
     this.vhost = vhost;
     this.user = user;
     this.principal = principal;
-    this.#permissions = AmqpPermissions.of(ctx.accessControl);
+    this.#permissions = Access.of(ctx.accessControl)?.store.amqp;
   }
 
   /** @throws CONNECTION_FORCED */

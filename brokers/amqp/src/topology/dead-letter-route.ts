@@ -1,4 +1,4 @@
-import { type AmqpAuthor, Grants } from '@robustmq/broker-common/internal/access';
+import { type AmqpAuthor, Access } from '@robustmq/broker-common/internal/access';
 import type { Steps } from '@robustmq/broker-common/internal/net';
 import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
 import type { BrokerContext } from '@robustmq/core';
@@ -61,14 +61,14 @@ export function routeAuthorOf({ ctx, topology, vhost, principal }: ClientContext
 export function keepsDeadLetters(author: ClientContext, successor: AmqpAuthor, queue: QueueIdentity): boolean {
   const isLimited = ({ grant }: AmqpAuthor): boolean => grant?.topics !== undefined && grant.byPermission !== true;
   if (!maySetUpDeadLetters(author, queue)) return false;
-  const isGone = Grants.of(author.ctx.accessControl)?.isAuthorGone(author.principal) === true;
+  const isGone = Access.of(author.ctx.accessControl)?.grants.isAuthorGone(author.principal) === true;
   return !isGone || (isLimited(successor) && !isLimited(author.principal));
 }
 
 /** Whether a deny rule or a revocation applies to the author of the queue's route. */
 export function hasRestrictedAuthor({ ctx }: ClientContext, queue: QueueIdentity): boolean {
   const author = isOwnerless(queue) ? undefined : queue.deadLetterUser;
-  return author !== undefined && Grants.of(ctx.accessControl)?.isRestricted(author) === true;
+  return author !== undefined && Access.of(ctx.accessControl)?.grants.isRestricted(author) === true;
 }
 
 export function maySetUpDeadLetters(user: ClientContext, queue: QueueIdentity): boolean {

@@ -1,4 +1,4 @@
-import { type AmqpAuthor, AmqpPermissions } from '@robustmq/broker-common/internal/access';
+import { type AmqpAuthor, Access } from '@robustmq/broker-common/internal/access';
 import type { Publish } from '@robustmq/broker-common/internal/state';
 import {
   type BrokerContext,
@@ -99,7 +99,7 @@ export class Delays {
 
   /** A RabbitMQ permission is checked against the exchange, so the exchange is stored with the sender. */
   #authorOf({ identity: { vhost }, resource }: KnownQueue, { exchange }: Message, sender: Principal): AmqpAuthor {
-    const permission = AmqpPermissions.of(this.#ctx.accessControl)?.get(sender.name)?.in(vhost);
+    const permission = Access.of(this.#ctx.accessControl)?.store.amqp.get(sender.name)?.in(vhost);
     const { amqp } = this.#catalog.resourceOf(vhost, 'exchange', exchange || 'amq.default');
     const author = authorOf(this.#ctx, 'message', sender, amqp);
     if (permission === undefined) return author;

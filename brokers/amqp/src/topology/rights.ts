@@ -1,13 +1,6 @@
 /** Permission checks that are not tied to a single client operation. */
 
-import {
-  type AmqpAuthor,
-  AmqpPermissions,
-  type AmqpResource,
-  type AmqpTarget,
-  Grants,
-  storedPrincipal,
-} from '@robustmq/broker-common/internal/access';
+import { type AmqpAuthor, type AmqpResource, type AmqpTarget, storedPrincipal, Access } from '@robustmq/broker-common/internal/access';
 import { DERIVED_PREFIX } from '@robustmq/broker-common/internal/topics';
 import type { BrokerContext, Operation, Principal, Resource } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal/broker';
@@ -39,7 +32,7 @@ export function hasRightsIn(
     operations.some((operation) => wouldAllow(ctx.authorizer, principal, operation, { type: 'topic', name }));
   const any = store.topicOf(vhost, ANY_NAME);
   if (mayUse(any)) return true;
-  if (AmqpPermissions.of(ctx.accessControl)?.get(principal.name)?.in(vhost) !== undefined) {
+  if (Access.of(ctx.accessControl)?.store.amqp.get(principal.name)?.in(vhost) !== undefined) {
     const host: AmqpResource = {
       type: 'topic',
       name: any,
@@ -81,7 +74,7 @@ export function authorOf(
   principal: Principal,
   exchange: AmqpTarget,
 ): AmqpAuthor {
-  const grant = Grants.of(accessControl)?.issue(use, principal, exchange);
+  const grant = Access.of(accessControl)?.grants.issue(use, principal, exchange);
   return { ...storedPrincipal(principal), ...(grant && { grant }) };
 }
 

@@ -1,4 +1,4 @@
-import { AmqpPermissions } from '@robustmq/broker-common/internal/access';
+import { Access } from '@robustmq/broker-common/internal/access';
 import { Bridge } from '@robustmq/broker-common/internal/mqtt';
 import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
 import { type BrokerContext, type Principal, type QueueSource, RobustError } from '@robustmq/core';
@@ -42,7 +42,7 @@ export async function openVirtualHosts<Config extends object>(
     unused: (queue) => topology.deleteUnusedQueue(queue),
   });
   const topology: Topology = new Topology(ctx, ctx.meta, store);
-  const permissions = AmqpPermissions.of(ctx.accessControl);
+  const permissions = Access.of(ctx.accessControl)?.store.amqp;
   if (permissions !== undefined) permissions.resourceOf ??= (...names) => topology.catalog.resourceOf(...names);
   const close = async (): Promise<void> => {
     await topology.close();

@@ -1,7 +1,6 @@
 /** How long a work queue waits for its topic's other readers, in virtual time. */
 
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { Readers } from '@robustmq/core/internal/shard';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { expect, onTestFinished, test } from 'vitest';
 import { VirtualNode } from '../../../common/test/virtual-node.ts';
 import { BUILT_IN, closeTestNodes, openStoreOn } from './test-node.ts';
@@ -22,8 +21,7 @@ async function withReader(kind, earlierSettings?) {
     if (reader.isDown) throw new Error('the reader is down');
     return questions.map(({ topic, shard }) => ({ topicId: topic.id, shard, reader: 'other', from: reader.from }));
   };
-  servicesOf(storage)
-    .get(Readers)
+  servicesOf(storage).readers
     .register('other', { ...kind, claims });
   await clock.run(q.putAll('abc'));
   for (let at = 0; at < 3; at++) (await clock.run(q.get())).settle('ack');

@@ -284,7 +284,7 @@ test("acknowledged messages are trimmed only once the topic's table has them, ev
   await q.putAll('0123');
   for (const _ of '0123') (await q.get()).settle('ack');
   for (const copied of [1, 3, 4]) {
-    storage.holds.register(TABLE_HOLD, { from: () => copied, beforeCreate: async () => {} });
+    storage.services.holds.register(TABLE_HOLD, { from: () => copied, beforeCreate: async () => {} });
     await expect.poll(async () => (await storage.shard(topic, 0).offsets()).logStart).toBe(copied);
   }
 });

@@ -1,5 +1,4 @@
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { Readers } from '@robustmq/core/internal/shard';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { hasOtherReader } from '../../../common/src/queue/other-readers.ts';
 import { VirtualNode } from '../../../common/test/virtual-node.ts';
@@ -11,7 +10,7 @@ test("a retry of a work queue's dead letter waits 10 s for the topic's readers",
   onTestFinished(() => clock.run(closeTestNodes()));
   await clock.run(openStoreOn(node.contextOf('amqp')).declare('q'));
   const claims = vi.fn(() => new Promise(() => {}));
-  servicesOf(storage).get(Readers).register('silent', { claims });
+  servicesOf(storage).readers.register('silent', { claims });
   const failed = vi.fn();
   hasOtherReader({ storage, clock }, { kind: 'amqp' }, node.shard('q'), {}).catch(failed);
   await clock.advance(10_001);

@@ -8,7 +8,6 @@ import {
   type ScramMechanism,
 } from '@robustmq/core';
 import { type FollowedRow, FollowedRows } from '@robustmq/core/internal/meta';
-import { servicesOf } from '@robustmq/core/internal/runtime';
 import type { AccessOptions, AccessSettings } from './access-options.ts';
 import { adminNeeded, isWorkingAdmin, otherAdmin } from './admin-guard.ts';
 import { AmqpPermissions } from './amqp/permission-store.ts';
@@ -96,12 +95,6 @@ export class AccessStore {
   readonly #listeners: (() => void)[] = [];
   #isNotifyScheduled = false;
   #isOutdated = false;
-
-  static of(access: object): AccessStore {
-    const store = servicesOf(access).get(AccessStore);
-    if (store === undefined) throw new Error('this is not an Access');
-    return store;
-  }
 
   constructor(options: AccessOptions) {
     this.#options = options;

@@ -14,13 +14,11 @@ import type {
   ScramMechanism,
 } from '@robustmq/core';
 import { CHANGE_OPERATIONS } from '@robustmq/core/internal/broker';
-import { SharedServices } from '@robustmq/core/internal/runtime';
 import type { AccessOptions, AccessSettings, ExternalAuthenticator } from './access-options.ts';
 import { AccessStore, type ListedUser, type UserChange } from './access-store.ts';
 import { decideAmqp } from './amqp/decide.ts';
 import { decideByGrant, Grants } from './amqp/decide-grant.ts';
 import { decideMqtt } from './amqp/decide-mqtt.ts';
-import { AmqpPermissions } from './amqp/permission-store.ts';
 import { isAmqpResource } from './amqp/resource.ts';
 import { auditEventOf } from './audit-event.ts';
 import { Logins } from './logins.ts';
@@ -34,46 +32,51 @@ import { ANONYMOUS_NAME } from './user-name.ts';
 
 /** Authenticates and authorizes clients of every protocol, using the cluster's users and rules. */
 export class Access implements Authenticator, Authorizer, AccessControl {
-  readonly services: SharedServices = new SharedServices();
+  readonly store: AccessStore;
+  readonly grants: Grants;
+  readonly passwords: PasswordChecks;
+  readonly revocations: PasswordRevocations;
   readonly #options: AccessOptions;
-  readonly #store: AccessStore;
   readonly #logins: Logins;
+
+  /** For a built-in broker, which needs more than the contract has. */
+  static of(control: AccessControl | undefined): Access | undefined {
+    return control instanceof Access ? control : undefined;
+  }
 
   constructor(options: AccessOptions, externals: readonly ExternalAuthenticator[] = []) {
     this.#options = options;
-    this.#store = new AccessStore(options);
-    this.services.set(AccessStore, this.#store);
-    this.services.set(AmqpPermissions, this.#store.amqp);
-    this.services.set(Grants, new Grants(this.#store, (principal) => this.#roleOf(principal)));
+    this.store = new AccessStore(options);
+    this.grants = new Grants(this.store, (principal) => this.#roleOf(principal));
     this.#logins = new Logins({
       access: options,
-      store: this.#store,
+      store: this.store,
       externals,
       mayConnect: (principal) => this.wouldAllow(principal, 'connect', { type: 'cluster' }),
     });
-    this.services.set(PasswordRevocations, this.#logins.revocations);
-    this.services.set(PasswordChecks, this.#logins.passwords);
+    this.revocations = this.#logins.revocations;
+    this.passwords = this.#logins.passwords;
   }
 
   /** Loads users, rules and quotas. Before this there are no users, and only the rules from the settings apply. */
   open(meta: Meta): Promise<void> {
-    return this.#store.open(meta);
+    return this.store.open(meta);
   }
 
   /** Replaces the settings. Connections that they no longer admit become invalid. */
   reconfigure(settings: AccessSettings, externals: readonly ExternalAuthenticator[]): void {
     this.#logins.externals = externals;
-    this.#store.settings = settings;
+    this.store.settings = settings;
   }
 
   /** The role that clients without a login have now. */
   get anonymous(): Role | 'refused' {
-    return this.#store.anonymous;
+    return this.store.anonymous;
   }
 
   close(): Promise<void> {
     this.#logins.rechecks.close();
-    return this.#store.close();
+    return this.store.close();
   }
 
   unnamed(login: Login): Principal | undefined {
@@ -81,7 +84,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   }
 
   isDeleted(user: string): boolean {
-    return this.#store.isDeleted(user);
+    return this.store.isDeleted(user);
   }
 
   authorize(principal: Principal, operation: Operation, resource: Resource): boolean {
@@ -115,39 +118,39 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     if (principal.until !== undefined && principal.until <= this.#options.clock.wall()) return { allowed: false };
     const granted =
       Object.hasOwn(principal, 'grant') &&
-      decideByGrant(this.#store, principal, this.#roleOf(principal), operation, resource);
+      decideByGrant(this.store, principal, this.#roleOf(principal), operation, resource);
     if (granted) return granted;
-    if (this.#store.isDeletedPrincipal(principal)) return { allowed: false };
+    if (this.store.isDeletedPrincipal(principal)) return { allowed: false };
     if (isAmqpResource(resource))
-      return decideAmqp(this.#store, principal, this.#roleOf(principal), operation, resource);
-    const verdict = this.#store.ruleBook.decide(principal, this.#roleOf(principal), operation, resource);
+      return decideAmqp(this.store, principal, this.#roleOf(principal), operation, resource);
+    const verdict = this.store.ruleBook.decide(principal, this.#roleOf(principal), operation, resource);
     if (verdict.allowed || verdict.rule !== undefined || resource.type !== 'mqtt-topic') return verdict;
-    return decideMqtt(this.#store, principal, operation, resource) ?? verdict;
+    return decideMqtt(this.store, principal, operation, resource) ?? verdict;
   }
 
   /** `topics` are MQTT's catch-all topic and those of its mappings. */
   hasMqttRights(principal: Principal, topics: readonly string[]): boolean {
-    if (this.#store.isDeletedPrincipal(principal)) return false;
-    return hasMqttRights(this.#store, principal, this.#roleOf(principal), topics);
+    if (this.store.isDeletedPrincipal(principal)) return false;
+    return hasMqttRights(this.store, principal, this.#roleOf(principal), topics);
   }
 
   /** The principal's rules about reading and writing topics and MQTT names. */
   dataRulesOf(principal: Principal): Rule[] {
     return (['read', 'write'] as const).flatMap((operation) => [
-      ...this.#store.ruleBook.rulesFor(principal, operation, 'mqtt-topic'),
-      ...this.#store.ruleBook.rulesFor(principal, operation, 'topic'),
+      ...this.store.ruleBook.rulesFor(principal, operation, 'mqtt-topic'),
+      ...this.store.ruleBook.rulesFor(principal, operation, 'topic'),
     ]);
   }
 
   /** Distinguishes a user from the deleted users of the same name. */
   generationOf(user: string): number {
-    return this.#store.generationOf(user);
+    return this.store.generationOf(user);
   }
 
   /** Whether a deny rule matches. If that generation of the user was deleted, the rules deleted with it count too. */
   isDenied(principal: Principal, operation: Operation, resource: Resource, generation = 0): boolean {
     const role = generation < this.generationOf(principal.name) ? 'none' : this.roleOf(principal);
-    return [this.#store.ruleBook, this.#store.formerRulesOf(principal.name, generation)].some(
+    return [this.store.ruleBook, this.store.formerRulesOf(principal.name, generation)].some(
       (rules) => rules?.decide(principal, role, operation, resource).rule?.effect === 'deny',
     );
   }
@@ -156,27 +159,27 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     const { name, role } = principal;
     if (!this.wouldAllow(principal, 'connect', { type: 'cluster' })) return false;
     if (this.#logins.isStale(principal)) return false;
-    if (this.#store.isOutdated) return false;
+    if (this.store.isOutdated) return false;
     if (role !== undefined) return true;
-    return name === ANONYMOUS_NAME ? this.anonymous !== 'refused' : this.#store.hasUser(name);
+    return name === ANONYMOUS_NAME ? this.anonymous !== 'refused' : this.store.hasUser(name);
   }
 
   roleOf(principal: Principal): Role {
-    return this.#store.isDeletedPrincipal(principal) ? 'none' : this.#roleOf(principal);
+    return this.store.isDeletedPrincipal(principal) ? 'none' : this.#roleOf(principal);
   }
 
   #roleOf({ name, role }: Principal): Role {
     // a client with a certificate or a token may also be named "anonymous"; it has a role of its own
     if (name === ANONYMOUS_NAME && role === undefined) return this.anonymous === 'refused' ? 'none' : this.anonymous;
-    return this.#store.user(name)?.role ?? role ?? 'none';
+    return this.store.user(name)?.role ?? role ?? 'none';
   }
 
   meter({ name: user }: Principal, client: { readonly clientId: string; readonly protocol: string }): QuotaMeter {
-    return this.#store.quotaTracker.meter({ user, ...client });
+    return this.store.quotaTracker.meter({ user, ...client });
   }
 
   onChange(listener: () => void): void {
-    this.#store.onChange(listener);
+    this.store.onChange(listener);
   }
 
   login(login: Login): Promise<Principal | undefined> {
@@ -194,29 +197,29 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   // ------------------------------------------------------------------ users and rules at run time
 
   users(): IterableIterator<ListedUser> {
-    return this.#store.users();
+    return this.store.users();
   }
 
   setScramKeys(user: string, mechanism: ScramMechanism, keys: ScramKeys | undefined): Promise<void> {
-    return this.#store.setScramKeys(user, mechanism, keys);
+    return this.store.setScramKeys(user, mechanism, keys);
   }
 
   /** The user's attributes, as this node knows them. */
   attributesOf(name: string): UserRow['attributes'] {
-    return this.#store.attributesOf(name);
+    return this.store.attributesOf(name);
   }
 
   hasUser(name: string): boolean {
-    return this.#store.hasUser(name);
+    return this.store.hasUser(name);
   }
 
   /** Reads the user from Meta, so the result includes changes that another node has just made. */
   readUser(name: string): Promise<UserRow | undefined> {
-    return this.#store.readUser(name);
+    return this.store.readUser(name);
   }
 
   get fixedRules(): readonly Rule[] {
-    return this.#store.settings.rules;
+    return this.store.settings.rules;
   }
 
   /**
@@ -224,7 +227,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
    * @throws USER_INVALID, ADMIN_NEEDED, LAST_ADMIN; USER_EXISTS or USER_UNKNOWN if `exists` is not met
    */
   setUser(name: string, change: UserChange): Promise<void> {
-    return this.#store.setUser(name, change);
+    return this.store.setUser(name, change);
   }
 
   /**
@@ -233,7 +236,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
    * @throws NOT_SUPPORTED if a node of the cluster cannot read imported hashes
    */
   importUsers(users: readonly ImportedUser[], options: ImportOptions = {}): Promise<UserImportResult[]> {
-    return this.#store.importUsers(users, options);
+    return this.store.importUsers(users, options);
   }
 
   /**
@@ -242,7 +245,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
    * @throws RULE_INVALID, before any is added
    */
   importRules(rules: readonly Rule[], options: ImportOptions = {}): Promise<Rule[]> {
-    return this.#store.importRules(rules, options);
+    return this.store.importRules(rules, options);
   }
 
   /**
@@ -250,32 +253,32 @@ export class Access implements Authenticator, Authorizer, AccessControl {
    * @returns whether the user existed
    */
   deleteUser(name: string): Promise<boolean> {
-    return this.#store.deleteUser(name);
+    return this.store.deleteUser(name);
   }
 
   rules(): IterableIterator<Rule> {
-    return this.#store.rules();
+    return this.store.rules();
   }
 
   storedRules(): IterableIterator<Rule> {
-    return this.#store.storedRules();
+    return this.store.storedRules();
   }
 
   /** @throws RULE_INVALID */
   addRule(rule: Rule): Promise<void> {
-    return this.#store.addRule(rule);
+    return this.store.addRule(rule);
   }
 
   /** @returns whether the rule existed */
   deleteRule(rule: Rule): Promise<boolean> {
-    return this.#store.deleteRule(rule);
+    return this.store.deleteRule(rule);
   }
 
   quotas(): IterableIterator<Quota> {
-    return this.#store.quotas();
+    return this.store.quotas();
   }
 
   setQuota(quota: Quota): Promise<void> {
-    return this.#store.setQuota(quota);
+    return this.store.setQuota(quota);
   }
 }

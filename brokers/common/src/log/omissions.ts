@@ -1,5 +1,5 @@
-import type { Shard } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
+import { servicesOf } from '@robustmq/core/internal/storage';
+import type { Shard, StorageAdapter } from '@robustmq/core';
 
 export const OMISSIONS = {
   batch: 'batches were skipped because they cannot be decoded, or exceed 64 MiB when decompressed',
@@ -20,6 +20,6 @@ export class OmissionWatch {
   }
 }
 
-export function omissionsIn(storage: object, { topic }: Pick<Shard, 'topic'>): OnOmitted {
-  return (kind) => servicesOf(storage).get(OmissionWatch)?.report(kind, topic.name);
+export function omissionsIn(storage: StorageAdapter, { topic }: Pick<Shard, 'topic'>): OnOmitted {
+  return (kind) => servicesOf(storage).brokers.get(OmissionWatch)?.report(kind, topic.name);
 }

@@ -1,5 +1,5 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { Principal, StorageAdapter, StorageError } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
 import type { AmqpAuthor } from '../access/amqp/resource.ts';
 import type { Publish } from '../state/machine.ts';
 import type { Message } from './message/message.ts';
@@ -74,12 +74,12 @@ export class Bridge {
   }
 
   static create(storage: StorageAdapter, virtualHost: string, mqtt: MqttEndpoint): Bridge {
-    return servicesOf(storage).set(Bridge, new Bridge(virtualHost, mqtt));
+    return servicesOf(storage).brokers.set(Bridge, new Bridge(virtualHost, mqtt));
   }
 
   /** Undefined if the node has no bridge. */
   static of(storage: StorageAdapter): Bridge | undefined {
-    return servicesOf(storage).get(Bridge);
+    return servicesOf(storage).brokers.get(Bridge);
   }
 
   get isJoined(): boolean {

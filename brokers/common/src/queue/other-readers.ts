@@ -1,8 +1,9 @@
 /** Whether a dead letter that is appended to its topic again would reach more than the reader that failed on it. */
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { type Clock, type Shard, type StorageAdapter, StorageError, type StoredRecord } from '@robustmq/core';
-import { servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
-import { getTopicHold, Holds } from '@robustmq/core/internal/settings';
-import { Readers, readerOwed } from '@robustmq/core/internal/shard';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
+import { getTopicHold } from '@robustmq/core/internal/settings';
+import { readerOwed } from '@robustmq/core/internal/shard';
 import { endOfTopic } from '../topics/queue-topics.ts';
 import type { History } from './dead-letter.ts';
 
@@ -35,10 +36,9 @@ async function isOnlyForWorkQueue(
 ): Promise<boolean> {
   const [{ topic, index }, services] = [shard, servicesOf(storage)];
   const isOwn = getTopicHold(topic) !== undefined && endOfTopic(storage, topic) === 'when-read';
-  if (!isOwn || services.get(Holds)?.on(topic).length !== 1) return false;
+  if (!isOwn || services.holds.on(topic).length !== 1) return false;
   const question = { topic, shard: index, before: Number.MAX_SAFE_INTEGER, purpose: 'work-queue' } as const;
-  const claims = services.get(Readers)?.claims({ ...question, isUrgent: true });
-  if (claims === undefined) return false;
+  const claims = services.readers.claims({ ...question, isUrgent: true });
   if (!(await settlesWithin(clock, READERS_TIMEOUT_MS, claims)))
     throw new StorageError(
       'TIMEOUT',

@@ -1,8 +1,8 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { createHash } from 'node:crypto';
 import { type QueueSource, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
 import { LateReads } from '@robustmq/core/internal/cluster';
-import { Loop, Pace, servicesOf } from '@robustmq/core/internal/runtime';
-import { Readers } from '@robustmq/core/internal/shard';
+import { Loop, Pace } from '@robustmq/core/internal/runtime';
 import { startAfterRestore } from '@robustmq/core/internal/topics';
 import type { SkippingRead } from '../log/read-shard.ts';
 import { openWhenUsed } from '../state/open-when-used.ts';
@@ -94,7 +94,7 @@ export class Queues {
    * other. Each caller releases it once.
    */
   static acquire(options: QueuesOptions): Queues {
-    const services = servicesOf(options.storage);
+    const services = servicesOf(options.storage).brokers;
     const queues = services.get(Queues) ?? services.set(Queues, new Queues(options));
     if (queues.#refCount++ === 0) queues.#openWhenUsed();
     return queues;
@@ -115,9 +115,9 @@ export class Queues {
     };
     this.#letterClaims = new LetterClaims(sources, this.deadLetters);
     this.unfinishedLetters = new UnfinishedLetters(sources, this.deadLetters);
-    const readers = servicesOf(options.storage).get(Readers);
-    readers?.register('queue', queueClaims(sources));
-    readers?.register('dead-letter', this.#letterClaims);
+    const { readers } = servicesOf(options.storage);
+    readers.register('queue', queueClaims(sources));
+    readers.register('dead-letter', this.#letterClaims);
     const machine = queueMachine({
       host: { answered: (dying) => void this.deadLetters.write(dying), failed() {} },
       budget: new EntryBudget(),
@@ -143,7 +143,7 @@ export class Queues {
 
   async release(): Promise<void> {
     if (--this.#refCount > 0) return;
-    servicesOf(this.#options.storage).delete(Queues);
+    servicesOf(this.#options.storage).brokers.delete(Queues);
     this.#stop.abort();
     void this.#cleanup.stop();
     void this.#holdsLoop.stop();

@@ -1,3 +1,4 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import {
   type CheckedRecord,
   type Counter,
@@ -11,7 +12,6 @@ import {
 } from '@robustmq/core';
 import { SchemaCopies } from '@robustmq/core/internal/archive';
 import { SchemaMismatch } from '@robustmq/core/internal/broker';
-import { servicesOf } from '@robustmq/core/internal/runtime';
 import { Lazy } from '../state/lazy.ts';
 import type { SchemaRegistry } from './registry.ts';
 import type { StoreOptions } from './store.ts';
@@ -45,7 +45,7 @@ export class Schemas implements SchemaCheck {
 
   /** From now on, each topic records which schemas have accepted its values without a schema id. */
   recordUsesIn(storage: StorageAdapter): void {
-    this.#copies = servicesOf(storage).get(SchemaCopies);
+    this.#copies = servicesOf(storage).schemaCopies;
     this.#used = new UsedSchemas({ ...this.#options, storage, signal: this.#closing.signal });
   }
 

@@ -1,5 +1,4 @@
 import { noopMetrics, type StorageAdapter, silentLogger } from '@robustmq/core';
-import { SharedServices } from '@robustmq/core/internal/runtime';
 import { VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { Queues } from '../../src/queue/queues.ts';
@@ -7,15 +6,10 @@ import { FakeStorage } from '../fake-storage.ts';
 
 const acquire = (storage: StorageAdapter): Queues =>
   Queues.acquire({ storage, clock: new VirtualClock(), node: { id: 1 }, logger: silentLogger, metrics: noopMetrics });
-const withServices = (services: unknown): StorageAdapter => Object.assign(new FakeStorage(), { services });
 
-test.each([
-  ['that owns its services', () => withServices(new SharedServices())],
-  ['that a program has written and frozen', () => Object.freeze(new FakeStorage())],
-  ['whose member `services` means something else', () => withServices(['billing'])],
-])('brokers on a storage %s share their queues until the last releases them', async (_, open) => {
-  const storage = open();
-  const [first, second, elsewhere] = [acquire(storage), acquire(storage), acquire(open())];
+test('brokers on a storage share their queues until the last releases them', async () => {
+  const storage = new FakeStorage();
+  const [first, second, elsewhere] = [acquire(storage), acquire(storage), acquire(new FakeStorage())];
   expect(second).toBe(first);
   expect(elsewhere).not.toBe(first);
   await first.release();
@@ -28,7 +22,7 @@ test.each([
 });
 
 test('a wrapper that forwards to a storage does not run a second state machine on its log', async () => {
-  const storage = withServices(new SharedServices());
+  const storage = new FakeStorage();
   const [direct, wrapped] = [acquire(storage), acquire(new Proxy(storage, {}))];
   expect(wrapped).toBe(direct);
   await Promise.all([direct.release(), wrapped.release()]);

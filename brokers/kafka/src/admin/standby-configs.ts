@@ -1,9 +1,9 @@
 /** The configs that only a mirror is told: what a standby cluster needs, and Kafka has no name for. */
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { leavesMqttName } from '@robustmq/broker-common/internal/topics';
 import type { Topic } from '@robustmq/core';
 import { claimAnnotations, NO_MQTT_NAME } from '@robustmq/core/internal/archive';
 import { wouldAllow } from '@robustmq/core/internal/broker';
-import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { getTopicHold, holdAnnotations, isHeldByQueue, valueAt } from '@robustmq/core/internal/settings';
 import type { RequestContext } from '../api/api.ts';
 import { MIRROR_CLIENT_ID } from '../fetch/for-mirror.ts';
@@ -57,7 +57,7 @@ export function standbyConfigs(topic: Topic, context: RequestContext): ShownConf
     return config(SETTING_PREFIX + path, JSON.stringify(value));
   });
   const annotations = Object.entries(annotationsOf(topic));
-  const rule = Object.entries(mirrorsOf(context.services.storage).overriddenRule(topic)).flatMap(([path, value]) =>
+  const rule = Object.entries(servicesOf(context.services.storage).mirrors.overriddenRule(topic)).flatMap(([path, value]) =>
     value === undefined || STORAGE.test(path) ? [] : config(RULE_PREFIX + path, JSON.stringify(value)),
   );
   return [...settings, ...rule, ...annotations.map(([name, value]) => config(ANNOTATION_PREFIX + name, String(value)))];
@@ -67,7 +67,7 @@ export async function uncopiedStateConfigs(context: RequestContext): Promise<Sho
   if (!isTrustedMirror(context))
     return failure('CLUSTER_AUTHORIZATION_FAILED', 'only a mirror that may describe the cluster is told this');
   try {
-    return (await mirrorsOf(context.services.storage).uncopiedState()).map((what) => config(what, 'true'));
+    return (await servicesOf(context.services.storage).mirrors.uncopiedState()).map((what) => config(what, 'true'));
   } catch {
     return failure('REQUEST_TIMED_OUT', 'the metadata service is unavailable');
   }

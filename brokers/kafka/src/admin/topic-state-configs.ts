@@ -1,8 +1,9 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { CatchAllNames } from '@robustmq/broker-common/internal/topics';
 import type { Operation, Topic } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal/broker';
 import { selects } from '@robustmq/core/internal/mirror';
-import { errorMessage, servicesOf } from '@robustmq/core/internal/runtime';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { getTopicHold, queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from '@robustmq/core/internal/settings';
 import type { RequestContext } from '../api/api.ts';
 import { logOf } from '../mirror/compare/partition.ts';
@@ -80,7 +81,7 @@ async function stateIn(internalTopic: string, topics: readonly Topic[], context:
       end: (await shard.offsets()).committed,
     })),
   );
-  const mayHold = servicesOf(storage).get(CatchAllNames)?.mayHold;
+  const mayHold = servicesOf(storage).brokers.get(CatchAllNames)?.mayHold;
   return findTopicState({ internalTopic, shards, topics, mayHold, pace, now: clock.wall() });
 }
 

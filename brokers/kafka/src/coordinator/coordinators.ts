@@ -1,8 +1,7 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { type HostOptions, openWhenUsed, StateHost } from '@robustmq/broker-common/internal/state';
 import type { Timer } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { Readers } from '@robustmq/core/internal/shard';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import type { GroupCommand } from '../groups/commands.ts';
 import { groupMachine } from '../groups/group-machine.ts';
@@ -33,7 +32,7 @@ export class Coordinators {
    * log would not see each other's changes. Each caller must release it once.
    */
   static acquire(options: Options): Coordinators {
-    const services = servicesOf(options.storage);
+    const services = servicesOf(options.storage).brokers;
     const coordinators = services.get(Coordinators) ?? services.set(Coordinators, new Coordinators(options));
     coordinators.#refCount++;
     return coordinators;
@@ -44,7 +43,7 @@ export class Coordinators {
     this.groups = new StateHost<GroupCommand>('__groups', groupMachine(options.settings), options);
     this.transactions = new TransactionHost(this.groups, options);
     this.queues = Queues.acquire(options);
-    servicesOf(options.storage).get(Readers)?.register('kafka-group', groupReaders(this.groups, options.storage));
+    servicesOf(options.storage).readers.register('kafka-group', groupReaders(this.groups, options.storage));
   }
 
   /** Opens each coordinator once its topic exists, without waiting for a client. Idempotent. */
@@ -64,7 +63,7 @@ export class Coordinators {
 
   async release(): Promise<void> {
     if (--this.#refCount > 0) return;
-    servicesOf(this.#options.storage).delete(Coordinators);
+    servicesOf(this.#options.storage).brokers.delete(Coordinators);
     this.#stop.abort();
     this.#timer?.cancel();
     await Promise.all([this.transactions.state.close(), this.groups.close(), this.queues.release()]);

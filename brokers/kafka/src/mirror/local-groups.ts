@@ -1,5 +1,6 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { type Clock, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
-import { servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { Coordinators } from '../coordinator/coordinators.ts';
 import { validateId } from '../coordinator/records.ts';
@@ -31,7 +32,7 @@ export class LocalGroups {
 
   constructor(options: LocalOptions) {
     this.#options = options;
-    this.#groups = servicesOf(options.storage).get(Coordinators)?.groups;
+    this.#groups = servicesOf(options.storage).brokers.get(Coordinators)?.groups;
   }
 
   /** The groups whose positions in these topics have been copied before. */

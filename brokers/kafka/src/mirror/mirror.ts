@@ -1,6 +1,6 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { setMaxListeners } from 'node:events';
 import { type Metrics, StorageError, type Topic } from '@robustmq/core';
-import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { registerPools } from '@robustmq/core/internal/runtime';
 import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { Comparer } from './compare/comparer.ts';
@@ -32,7 +32,7 @@ export function openMirror(options: MirrorOptions): MirrorControl {
   setMaxListeners(0, closing.signal);
   const budgets = new EngineBudgets(options.waitingBytes);
   registerPools(options.metrics, 'sources', { fetched: { used: () => budgets.usedBytes } });
-  const context = { ...options, mirrors: mirrorsOf(options.storage), budgets, signal: closing.signal };
+  const context = { ...options, mirrors: servicesOf(options.storage).mirrors, budgets, signal: closing.signal };
   const sources = new Map(options.sources.map((config) => [config.name, new Source(context, config)]));
   const followers = new Followers(context, sources);
   const following = followers.run();

@@ -1,5 +1,5 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { systemClock, systemRandom } from '@robustmq/core';
-import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { SourceClient } from '../../src/mirror/client/source-client.ts';
 import { copyPositions } from '../../src/mirror/groups.ts';
@@ -95,7 +95,7 @@ test('a round that began before a promotion stores nothing', async () => {
   const { target, there, here, copy } = await sides();
   const before = target.storage.topic('t');
   await there.commit('g', 1);
-  await mirrorsOf(target.storage).beginPromotion(before, { id: 'p', isForced: false });
+  await servicesOf(target.storage).mirrors.beginPromotion(before, { id: 'p', isForced: false });
   await copy({}, before);
   expect(await here.offset('g')).toBeUndefined();
 });
@@ -105,7 +105,7 @@ test('a node that has not heard of a promotion cannot replace its last copy, eve
   const before = target.storage.topic('t');
   await there.commit('g', 2);
   await copy();
-  await mirrorsOf(target.storage).beginPromotion(before, { id: 'p', isForced: false });
+  await servicesOf(target.storage).mirrors.beginPromotion(before, { id: 'p', isForced: false });
   await copy();
   expect(await here.offset('g')).toBe(2);
   await target.stop();

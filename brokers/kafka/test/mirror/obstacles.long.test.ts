@@ -1,5 +1,5 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { splitBatch } from '@robustmq/core/internal/batch';
-import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { expect, test, vi } from 'vitest';
 import { at, committedOf, marker, mirrorOn } from '../../../../core/test/mirror/source-log.ts';
 import { message } from './raw-records.ts';
@@ -45,7 +45,7 @@ test.each([1, 16])(
     await copy.restart(async () => {
       source.add(batch);
       await copy.target.shard('t').copy((await splitBatch(batch, MIB, 0)).slice(0, 1), { from: 0 });
-      vi.spyOn(mirrorsOf(copy.target.storage), 'maxBatchBytes').mockReturnValue(limit * MIB);
+      vi.spyOn(servicesOf(copy.target.storage).mirrors, 'maxBatchBytes').mockReturnValue(limit * MIB);
     });
     await copy.caughtUp();
     await copy.restart(() => source.add(at(3, 'a')));

@@ -1,4 +1,4 @@
-import { mirrorsOf } from '@robustmq/core/internal/mirror';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { commitOffsets } from '../../../../test/support/commit-offsets.ts';
 import { Source } from '../../src/mirror/source.ts';
@@ -87,7 +87,7 @@ async function interruptedAt(step: string) {
   const { source, target, mirror } = await following();
   await source.write('u', ['a']);
   await mirror.caughtUp('u');
-  const mirrors = mirrorsOf(target.storage);
+  const { mirrors } = servicesOf(target.storage);
   const real = mirrors[step].bind(mirrors);
   let first: Promise<unknown> | undefined;
   await new Promise((resolve, reject) => {

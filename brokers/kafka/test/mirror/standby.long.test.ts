@@ -1,5 +1,5 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { systemClock } from '@robustmq/core';
-import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { getTopicHold, holdAnnotations } from '@robustmq/core/internal/settings';
 import { expect, test } from 'vitest';
 import { upkeep } from '../../../../core/src/shard/upkeep/upkeep.ts';
@@ -86,7 +86,7 @@ test("a queue's mirror keeps what waits, and drops what the source has finished"
   expect(await target.records('t')).toEqual([['1:b', '2:c']]);
 
   await target.storage.alterTopic('t', { retention: { ms: -1 } });
-  await mirrorsOf(target.storage).followLogStart(target.shard('t'), 2);
+  await servicesOf(target.storage).mirrors.followLogStart(target.shard('t'), 2);
   await mirror.promote(['t'], { force: true });
   expect(await target.records('t')).toEqual([['1:b', '2:c']]);
   expect(getTopicHold(target.storage.topic('t')).from).toEqual([2]);
@@ -119,7 +119,7 @@ test.each([
   };
   const configs = Object.entries({ ...ordinary, [name]: value }).map(([name, value]) => ({ name, value }));
   const described = { shards: 1, settings: settingsOf(configs), details: detailsOf(configs) };
-  const topic = await mirrorsOf(storage).create('t', { source: 'old', clusterId: 'c', topicId: '' }, described);
+  const topic = await servicesOf(storage).mirrors.create('t', { source: 'old', clusterId: 'c', topicId: '' }, described);
   const differences = (of) => settingsNotTaken(configs, of).filter(({ isDifference }) => isDifference);
   expect(differences(topic)).toMatchObject([{ name }]);
   const inherited = settingsNotTaken(

@@ -1,5 +1,5 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { StorageError } from '@robustmq/core';
-import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { expect, test, vi } from 'vitest';
 import { at, committedOf, marker, mirrorOn } from '../../../../core/test/mirror/source-log.ts';
 import { Side, startMirror, transactional } from './sides.ts';
@@ -31,7 +31,7 @@ test.each([true, false])(
     await source.start();
     await source.shard('t').append([at(0, 'b', { txn: 1, sequence: 1 })]);
     await commit(source, 1);
-    vi.spyOn(mirrorsOf(target.storage), 'abort').mockRejectedValueOnce(new StorageError('DISK_FULL', 'full'));
+    vi.spyOn(servicesOf(target.storage).mirrors, 'abort').mockRejectedValueOnce(new StorageError('DISK_FULL', 'full'));
     await expectCopy(source, target, /^0:a \d+:b$/);
   },
 );

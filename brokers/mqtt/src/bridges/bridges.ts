@@ -1,3 +1,4 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { crc32 } from 'node:zlib';
 import { setReaderHolds } from '@robustmq/broker-common/internal/log';
 import type { Message } from '@robustmq/broker-common/internal/mqtt';
@@ -13,8 +14,7 @@ import {
 import { heldTopicOf } from '@robustmq/core/internal/broker';
 import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
 import { FirstCluster } from '@robustmq/core/internal/recovery';
-import { Condition, deletionTime, Loop, servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
-import { Readers } from '@robustmq/core/internal/shard';
+import { Condition, deletionTime, Loop, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { ConnectionServices } from '../connection.ts';
 import type { SessionReaders } from '../session/owed/session-readers.ts';
 import type { MqttSettings } from '../settings.ts';
@@ -70,9 +70,9 @@ export class Bridges {
   constructor(ctx: BrokerContext<MqttSettings>) {
     const { bridges = [] } = ctx.config;
     this.#ctx = ctx;
-    this.#marks = new LoopMarks(servicesOf(ctx.storage).get(FirstCluster)?.id ?? ctx.node.clusterId);
+    this.#marks = new LoopMarks(servicesOf(ctx.storage).brokers.get(FirstCluster)?.id ?? ctx.node.clusterId);
     this.#service = this.#serviceOf(ctx.instance);
-    const shared = servicesOf(ctx.storage);
+    const shared = servicesOf(ctx.storage).brokers;
     (shared.get(BridgesByBroker) ?? shared.set(BridgesByBroker, new BridgesByBroker())).set(ctx.instance, this);
     for (const settings of bridges) this.#configure(settings);
     if (bridges.some(({ loopDetection }) => loopDetection)) {
@@ -103,7 +103,7 @@ export class Bridges {
     // without other nodes, a bridge that is not configured here is removed
     const mayExist = isUsed || this.#ctx.nodes !== undefined;
     const readers = bridgeReaders(sessions, mayExist ? () => this.#owed(rows, services) : undefined);
-    servicesOf(this.#ctx.storage).get(Readers)?.register('bridge', readers, this.#ctx.instance);
+    servicesOf(this.#ctx.storage).readers.register('bridge', readers, this.#ctx.instance);
     this.#stopServing = this.#service.serve((name) => this.#configured.has(name));
     const intervalMs = isUsed ? ROUND_INTERVAL_MS : IDLE_ROUND_INTERVAL_MS;
     this.#loop = new Loop({ name: 'bridges', intervalMs, clock, logger, round });
@@ -142,7 +142,7 @@ export class Bridges {
     const id = parseBridgeSessionId(clientId);
     if (id === undefined) return false;
     const { storage } = this.#ctx;
-    const owner = servicesOf(storage).get(BridgesByBroker)?.get(id.instance);
+    const owner = servicesOf(storage).brokers.get(BridgesByBroker)?.get(id.instance);
     if (owner !== undefined) return owner.#hasBridge(id.name);
     // this node has no broker of that name, and cannot read its rows
     const service = this.#serviceOf(id.instance);

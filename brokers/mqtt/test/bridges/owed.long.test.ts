@@ -1,8 +1,7 @@
 /** Retention asks what bridges are owed. */
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { encodeBatch, silentLogger, systemClock } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
 import { readerHoldsOn } from '@robustmq/core/internal/settings';
-import { Readers } from '@robustmq/core/internal/shard';
 import { expect, onTestFinished, test } from 'vitest';
 import { readAll } from '../../../../core/test/storage/harness.ts';
 import { Link, numbered } from '../../../../test/support/bridge-site.ts';
@@ -17,7 +16,7 @@ const stored = (node, name) => async () =>
   (await readAll(shardOf(node, name)).catch(() => undefined))?.map((one) => one.slice(one.indexOf(':') + 1));
 const record = (name, value) => ({ timestamp: Date.now(), key: Buffer.from(name), value: Buffer.from(value) });
 const infoOf = ({ broker }) => broker.clients.bridges()[0];
-const heldOn = ({ storage }) => servicesOf(storage).get(Readers).held.list();
+const heldOn = ({ storage }) => servicesOf(storage).readers.held.list();
 
 /** A bridge for `up/#` to a hub that has never been reachable. */
 async function open({ size = 1, retentionMs = 7 * DAY, patterns = ['up/#'], own = {}, script = {} } = {}) {
@@ -78,7 +77,7 @@ test('a node without the bridge in its configuration keeps its messages too', as
 test("a work queue's trimming stops at the bridge's first unsent message", async () => {
   const { hub, link, nodes, append } = await open();
   await append(3);
-  const firstOwed = () => servicesOf(nodes[0].storage).get(Readers).firstOwed(shardOf(nodes[0]), 6);
+  const firstOwed = () => servicesOf(nodes[0].storage).readers.firstOwed(shardOf(nodes[0]), 6);
   expect(await firstOwed()).toEqual({ offset: 1, reader: 'bridge "hub"' });
   link.restore();
   await eventually(() => hub.accepted).toEqual(numbered(3));
@@ -113,7 +112,7 @@ test('messages that were sent, or are older than the bridge, are not counted as 
   await eventually(() => infoOf(nodes[0]).state).toBe('connected');
   await append(3);
   await eventually(() => hub.accepted).toEqual(numbered(3));
-  await eventually(() => servicesOf(nodes[0].storage).get(Readers).firstOwed(shardOf(nodes[0]), 16)).toBeUndefined();
+  await eventually(() => servicesOf(nodes[0].storage).readers.firstOwed(shardOf(nodes[0]), 16)).toBeUndefined();
   clock.shift = 2 * DAY;
   await eventually(stored(nodes[0])).toEqual([]);
   expect(infoOf(nodes[0]).skipped).toBe(0);

@@ -5,7 +5,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { Access, AccessStore, identify, SecretKeys } from '@robustmq/broker-common/internal/access';
+import { Access, identify, SecretKeys } from '@robustmq/broker-common/internal/access';
 import { loginFrom, type Peer } from '@robustmq/broker-common/internal/net';
 import type { BrokerContext, Login, Operation, QuotaMeter, QuotaUse, Resource } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal/broker';
@@ -43,7 +43,7 @@ export class Callers {
     const { accessControl, config } = ctx;
     this.#ctx = ctx;
     if (accessControl instanceof Access)
-      this.#secretKeys = new SecretKeys(AccessStore.of(accessControl), config.secretKeys ?? {}, ctx);
+      this.#secretKeys = new SecretKeys(accessControl.store, config.secretKeys ?? {}, ctx);
     ctx.authenticator?.onChange(() => this.#logins.clear());
   }
 

@@ -1,11 +1,10 @@
 /** Assembles the model from its components. */
 
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { ClientLog, LogLimit } from '@robustmq/broker-common/internal/net';
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { openWhenUsed, StateHost } from '@robustmq/broker-common/internal/state';
 import type { BrokerContext, QueueSource } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { Readers } from '@robustmq/core/internal/shard';
 import type { RocketSettings } from '../settings.ts';
 import { Callers } from './callers.ts';
 import type { ModelDependencies } from './dependencies.ts';
@@ -74,9 +73,9 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
   const receivers = new Members(parts, 'grpc.');
   const positions = new GroupPositions(parts);
   const groups = new Groups(parts, [members, receivers]);
-  const readers = servicesOf(ctx.storage).get(Readers);
-  readers?.register('rocketmq-group', groupReaders(parts, members, positions));
-  readers?.register('rocketmq-retry', retryReaders(parts, members, positions));
+  const { readers } = servicesOf(ctx.storage);
+  readers.register('rocketmq-group', groupReaders(parts, members, positions));
+  readers.register('rocketmq-retry', retryReaders(parts, members, positions));
   const hidden = new HiddenRetries(clock, positions, (...retry) => sending.retryUnseen(...retry));
   const pulling = new PullService(parts, hidden);
   const lookup = new Lookup(parts);

@@ -2,7 +2,6 @@ import { STORE_WAITS } from '../../broker/store-waits.ts';
 import { Condition } from '../../runtime/async/condition.ts';
 import { isStorageError } from '../../runtime/errors.ts';
 import type { MemoryShare } from '../../runtime/memory.ts';
-import { servicesOf } from '../../runtime/shared-services.ts';
 import type { Clock } from '../../runtime/world.ts';
 import { hasFailedEngine } from '../../shard/read/peek.ts';
 import type { Shard } from '../../shard.ts';
@@ -14,15 +13,18 @@ const FAILURE_EXPIRES_MS = 300_000;
 
 type Node = { readonly memory: MemoryShare; readonly clock: Clock };
 
-/** By instance. Owned by the memory share, which is the same for all brokers of a node. */
+/** By instance. */
 class Backlogs extends Map<string, InstanceBacklog> {
   bytes = 0;
 }
 
+/** All brokers of a node have the same memory share. */
+const byMemory = new WeakMap<MemoryShare, Backlogs>();
+const newBacklogs = (): Backlogs => new Backlogs();
+
 /** The backlog of the instance that takes the shard's appends. */
 export function backlogOf(node: Node, shard: Shard): InstanceBacklog {
-  const services = servicesOf(node.memory);
-  const all = services.get(Backlogs) ?? services.set(Backlogs, new Backlogs());
+  const all = byMemory.getOrInsertComputed(node.memory, newBacklogs);
   const { engine } = shard.topic.settings;
   let backlog = all.get(engine);
   if (backlog === undefined) {

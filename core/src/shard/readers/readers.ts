@@ -44,7 +44,7 @@ interface Kind {
   readonly lost: Counter;
 }
 
-/** `servicesOf(storage).get(Readers)` */
+/** `servicesOf(storage).readers` */
 export class Readers {
   readonly held: HeldBytes;
   readonly #options: ReadersOptions;

@@ -5,6 +5,7 @@
  *
  * The commit to Meta fails if another node has taken the schedule over, so only one node ever prunes.
  */
+import { servicesOf } from '../../storage/services.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { readKeep, recordBackedUp } from '../../chain/backed-up.ts';
 import type { BlobStore } from '../../engine.ts';
@@ -12,9 +13,7 @@ import { sleep } from '../../runtime/async/sleep.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { errorMessage } from '../../runtime/error-message.ts';
 import { isStorageError, messageWithHint, RobustError } from '../../runtime/errors.ts';
-import { servicesOf } from '../../runtime/shared-services.ts';
 import type { Logger } from '../../runtime/world.ts';
-import { Pins } from '../../shard/pins.ts';
 import { allSnapshotsIn, foldersIn, isUnreadable } from '../catalog.ts';
 import { snapshotDisturbedError } from '../cut.ts';
 import { isDamage } from '../damage-marks.ts';
@@ -70,7 +69,7 @@ export class SnapshotSchedule {
     this.#options = options;
     this.#neighbors = new Neighbors(options);
     this.#startedEmpty = [...options.storage.topics()].every(({ internal }) => internal);
-    const pins = options.copiesArchives ? undefined : servicesOf(options.storage).get(Pins);
+    const pins = options.copiesArchives ? undefined : servicesOf(options.storage).pins;
     pins?.inShards.set(
       'scheduled snapshot',
       leavingPin((topic) => this.#savedAt(topic)),

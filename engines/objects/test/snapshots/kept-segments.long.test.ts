@@ -1,7 +1,6 @@
 /** What stores keep for scheduled snapshots, and for how long. */
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { silentLogger } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { KeptSegments } from '@robustmq/core/internal/topics';
 import { expect, test, vi } from 'vitest';
 import { readReferences } from '../../../../core/src/chain/references.ts';
 import { keepInLog } from '../../../../core/src/shard/upkeep/keep.ts';
@@ -161,7 +160,7 @@ test('an erasure covers what a deleted copy of the topic keeps', async () => {
   await world.pass(3 * MINUTE);
   const { id } = world.storage().topic('orders');
   await world.clock.run(world.storage().deleteTopic('orders', { erase: true }));
-  await world.clock.run(servicesOf(world.storage()).get(KeptSegments).erase('orders', id));
+  await world.clock.run(servicesOf(world.storage()).keptSegments.erase('orders', id));
   await world.wait(DAY);
   expect(world.inStore('first')).toBe(false);
 });
@@ -193,7 +192,7 @@ test('a drill follows a kept segment that production moves meanwhile', async () 
 
 test('an erasure just after the deletion keeps nothing', async () => {
   const world = await backedUp(ON_BUCKET);
-  const kept = servicesOf(world.storage()).get(KeptSegments);
+  const kept = servicesOf(world.storage()).keptSegments;
   expect(
     await world.clock.run(
       world

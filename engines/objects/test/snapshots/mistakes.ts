@@ -1,6 +1,5 @@
 /** A simulated cluster whose topic `orders` is backed up, and the mistakes that an operator can make with it. */
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { KeptSegments } from '../../../../core/src/topics/kept-segments.ts';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { readAll } from '../../../../core/test/storage/harness.ts';
 import { HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { open } from './world.ts';
@@ -38,6 +37,6 @@ export async function backedUp(overrides, settings = {}, others = {}) {
       ),
     offsetsOf: async (name, index = 0) =>
       (await clock.run(readAll(cluster.shard(name, index).shard))).map((text) => Number.parseInt(text, 10)),
-    keptBytes: () => servicesOf(storage()).get(KeptSegments).totalBytes,
+    keptBytes: () => servicesOf(storage()).keptSegments.totalBytes,
   };
 }

@@ -1,12 +1,4 @@
-import {
-  type Access,
-  AccessStore,
-  checkRule,
-  type Rule,
-  rulesOf,
-  type UserChange,
-  userUnknown,
-} from '@robustmq/broker-common/internal/access';
+import { type Access, checkRule, type Rule, rulesOf, type UserChange, userUnknown } from '@robustmq/broker-common/internal/access';
 import type { Operation, Quota, Resource } from '@robustmq/core';
 import { validateData } from '@robustmq/core/internal/config';
 import { RULE_SCHEMA, type RuleValues } from '@robustmq/core/internal/settings';
@@ -128,7 +120,7 @@ function accessRoutes(app: FastifyInstance, context: AdminContext): void {
     async (request, reply) => {
       const { name } = request.params;
       const { revoke = 'false' } = request.query;
-      if (revoke === 'true') await AccessStore.of(access).deleteUser(name, true);
+      if (revoke === 'true') await access.store.deleteUser(name, true);
       else if (revoke !== 'false') throw invalidRequest('revoke must be true or false');
       else if (!(await access.deleteUser(name))) throw userUnknown(name);
       return reply.code(204).send();

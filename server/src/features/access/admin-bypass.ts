@@ -1,7 +1,7 @@
-import { type Access, PasswordChecks } from '@robustmq/broker-common/internal/access';
+import { type Access } from '@robustmq/broker-common/internal/access';
 import { DEFAULT_TENANT } from '@robustmq/broker-common/internal/topics';
 import type { Clock, Logger, Login } from '@robustmq/core';
-import { servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
+import { settlesWithin } from '@robustmq/core/internal/runtime';
 
 const ATTRIBUTE = 'access.hook';
 const MAX_DENIED_HOSTS = 100;
@@ -30,7 +30,7 @@ export class AdminBypass {
     const hosts = isDenied ? [...others, host, EVERY_HOST] : others;
     if (hosts.length === before.length) return;
     // a guessed password must neither lock the admin out nor lift a denial
-    if (!(await servicesOf(this.#access).get(PasswordChecks)?.verify(user, password))) return;
+    if (!(await this.#access.passwords.verify(user, password))) return;
     const { clock, logger } = this.#world;
     const stored = this.#access
       .setUser(user, { exists: true, attributes: (all) => ({ ...all, [ATTRIBUTE]: hosts.slice(-MAX_DENIED_HOSTS) }) })

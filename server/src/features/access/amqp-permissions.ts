@@ -1,10 +1,5 @@
 /** RabbitMQ's permissions in the Admin API's answers about access. The management API changes them. */
-import {
-  type Access,
-  AmqpPermissions,
-  type AmqpResource,
-  type AmqpVerdict,
-} from '@robustmq/broker-common/internal/access';
+import { type Access, type AmqpResource, type AmqpVerdict } from '@robustmq/broker-common/internal/access';
 import { DEFAULT_TENANT } from '@robustmq/broker-common/internal/topics';
 import type { Operation } from '@robustmq/core';
 import { invalidRequest } from '../../admin/errors.ts';
@@ -20,7 +15,7 @@ export const PERMISSION_ORDER: ListOrder<AmqpPermissionJson> = {
 };
 
 export function amqpPermissionsOf(access: Access): AmqpPermissionJson[] {
-  return (AmqpPermissions.of(access)?.rows() ?? []).flatMap(({ user, permissions, topicPermissions }) =>
+  return access.store.amqp.rows().flatMap(({ user, permissions, topicPermissions }) =>
     [...permissions, ...topicPermissions].map((each) => ({ user, ...each })),
   );
 }
@@ -30,7 +25,7 @@ export function amqpHint(
   access: Access,
   { user = '', resource = 'topic' }: Readonly<Record<string, string>>,
 ): Pick<VerdictJson, 'hasAmqpPermissions'> {
-  return resource === 'topic' && AmqpPermissions.of(access)?.get(user) !== undefined
+  return resource === 'topic' && access.store.amqp.get(user) !== undefined
     ? { hasAmqpPermissions: true }
     : {};
 }
@@ -55,7 +50,7 @@ export function explainAmqp(access: Access, query: Readonly<Record<string, strin
       `The operations are configure, ${OPERATIONS.join(', ')}`,
     );
   const kind = resource === 'amqp-queue' ? 'queue' : 'exchange';
-  const found = AmqpPermissions.of(access)?.resourceOf?.(vhost || '/', kind, name || 'amq.default');
+  const found = access.store.amqp.resourceOf?.(vhost || '/', kind, name || 'amq.default');
   if (found === undefined) throw invalidRequest('this node does not serve AMQP', 'Ask a node that does');
   const routing =
     kind === 'exchange' && routingKey ? { routing: { key: routingKey, clientId: clientId || undefined } } : {};

@@ -1,13 +1,7 @@
-import {
-  type Access,
-  isWorkingAdmin,
-  newPassword,
-  PasswordChecks,
-  PasswordRevocations,
-} from '@robustmq/broker-common/internal/access';
+import { type Access, isWorkingAdmin, newPassword } from '@robustmq/broker-common/internal/access';
 import { RobustError } from '@robustmq/core';
 import { type Config, type ConfigIssue, unexpandedAdminPasswords } from '@robustmq/core/internal/config';
-import { type Problem, servicesOf } from '@robustmq/core/internal/runtime';
+import { type Problem } from '@robustmq/core/internal/runtime';
 import { issueAt } from '../../node/issue-at.ts';
 import { MONITOR_USER } from './monitor-user.ts';
 
@@ -17,11 +11,11 @@ import { MONITOR_USER } from './monitor-user.ts';
  */
 export async function useAdminPassword(access: Access, config: Config): Promise<void> {
   const { adminPassword: password } = config.access;
-  const revocations = revocationsOf(access);
-  await revocations?.checkAdmin(unexpandedAdminPasswords(config));
+  const { revocations } = access;
+  await revocations.checkAdmin(unexpandedAdminPasswords(config));
   if (password === undefined) return;
   if (!hasAdmin(access)) await access.setUser('admin', { role: 'admin', password });
-  else if (revocations?.isRevoked('admin')) await access.setUser('admin', { password });
+  else if (revocations.isRevoked('admin')) await access.setUser('admin', { password });
 }
 
 /**
@@ -49,8 +43,8 @@ export async function generateAdmin(access: Access): Promise<string | undefined>
 export async function unusedAdminPassword(access: Access, config: Config): Promise<ConfigIssue[]> {
   const { adminPassword } = config.access;
   const user = await access.readUser('admin');
-  if (adminPassword === undefined || user?.role !== 'admin' || revocationsOf(access)?.isRevoked('admin')) return [];
-  if (await servicesOf(access).get(PasswordChecks)?.verify('admin', adminPassword)) return [];
+  if (adminPassword === undefined || user?.role !== 'admin' || access.revocations.isRevoked('admin')) return [];
+  if (await access.passwords.verify('admin', adminPassword)) return [];
   const hint = 'To replace it, run: robust-server user alter admin --password-file FILE';
   return [issueAt(config, ['access', 'adminPassword'], 'the user admin exists, and has another password', hint)];
 }
@@ -72,11 +66,7 @@ export function watchAdmins(access: Access): () => readonly Problem[] {
 /** The monitoring user does not count, because `access.monitorPassword` takes its role away. */
 function hasAdmin(access: Access): boolean {
   for (const { name, scram: keys, ...user } of access.users())
-    if (name !== MONITOR_USER && isWorkingAdmin({ ...user, keys }) && !revocationsOf(access)?.isRevoked(name))
+    if (name !== MONITOR_USER && isWorkingAdmin({ ...user, keys }) && !access.revocations.isRevoked(name))
       return true;
   return false;
-}
-
-function revocationsOf(access: Access): PasswordRevocations | undefined {
-  return servicesOf(access).get(PasswordRevocations);
 }

@@ -1,4 +1,3 @@
-import { AmqpPermissions } from '@robustmq/broker-common/internal/access';
 import { DelayedMessages } from '@robustmq/broker-common/internal/delayed';
 import { hasDeadLetterAuthor } from '@robustmq/broker-common/internal/queue';
 import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
@@ -24,7 +23,7 @@ const SEARCHES: Readonly<Record<string, Search>> = {
       .filter(({ settings: { deadLetterTopic: target } }) => target && !targets.has(target))
       .flatMap((topic) => (hasDeadLetterAuthor(topic) ? [] : topic.name));
   },
-  'dead-letter routes of AMQP queues': async ({ access }) => AmqpPermissions.of(access)?.ownerlessRoutes?.() ?? [],
+  'dead-letter routes of AMQP queues': async ({ access }) => access.store.amqp.ownerlessRoutes?.() ?? [],
   'cron messages': async ({ services }) => {
     const { messages } = await services.get(DelayedMessages).list({ limit: MAX_EXAMINED, onlyRepeating: true });
     return messages.flatMap(({ topic, id, user = ANONYMOUS.name }) =>

@@ -1,7 +1,6 @@
 /** The user that `access.monitorPassword` defines for Prometheus and lag monitors. */
-import { type Access, PasswordChecks } from '@robustmq/broker-common/internal/access';
+import { type Access } from '@robustmq/broker-common/internal/access';
 import type { AccessRule, Logger } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
 import type { AccessValues } from '@robustmq/core/internal/settings';
 
 /** A plain `monitor` could be an existing user, whose password and role the setting would replace. */
@@ -30,7 +29,7 @@ export async function setMonitorUser(
 ): Promise<void> {
   if (password === undefined) return;
   const hasRole = (await access.readUser(MONITOR_USER))?.role === 'none';
-  if (hasRole && (await servicesOf(access).get(PasswordChecks)?.verify(MONITOR_USER, password))) return;
+  if (hasRole && (await access.passwords.verify(MONITOR_USER, password))) return;
   await access
     .setUser(MONITOR_USER, { role: 'none', password })
     .catch((err: unknown) => logger.error({ err }, 'access.monitorPassword could not be stored; reload to try again'));

@@ -1,4 +1,4 @@
-import { type Access, AccessStore } from '@robustmq/broker-common/internal/access';
+import { type Access } from '@robustmq/broker-common/internal/access';
 import { Loop } from '@robustmq/core/internal/runtime';
 import type { AccessValues } from '@robustmq/core/internal/settings';
 import type { NodeParts } from '../../node/node-parts.ts';
@@ -10,7 +10,7 @@ const WARNING = { code: 'RULES_OUTDATED', where: 'access.maxRuleAgeMs', detail: 
 /** An isolated node does not learn of revocations, so after a while it stops serving the topics on its own disk too. */
 export function limitRuleAge(access: Access, settings: () => AccessValues, parts: NodeParts): void {
   const { machineClock: clock, logger, readiness, shutdown } = parts;
-  const store = AccessStore.of(access);
+  const store = access.store;
   let currentAt = clock.monotonic();
   const round = async (): Promise<void> => {
     const now = clock.monotonic();

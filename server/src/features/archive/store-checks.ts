@@ -1,8 +1,9 @@
 /** Checks what a restore would miss. The live node with the lowest id does so for the whole cluster. */
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { type ArchiveReader, StorageError } from '@robustmq/core';
-import { openArchive, type RestoreCheck, RestoreChecks } from '@robustmq/core/internal/archive';
+import { openArchive, type RestoreCheck } from '@robustmq/core/internal/archive';
 import { StoreLeases } from '@robustmq/core/internal/engine';
-import { errorMessage, Loop, servicesOf } from '@robustmq/core/internal/runtime';
+import { errorMessage, Loop } from '@robustmq/core/internal/runtime';
 import type { AdminContext } from '../../admin/context.ts';
 import { notReady } from '../../admin/errors.ts';
 import type { OpenNode } from '../../node/feature-steps.ts';
@@ -29,8 +30,7 @@ export function storeChecks(context: AdminContext, parts: NodeParts): () => Prom
   context.reports.serve(context, { restoreCheck });
   parts.featureSteps.push({
     prepare(node) {
-      const checks = servicesOf(node.storage).get(RestoreChecks);
-      if (checks === undefined) return;
+      const checks = servicesOf(node.storage).restoreChecks;
       const stop = new AbortController();
       const open = (name: string, signal: AbortSignal) => openStore(node, name, AbortSignal.any([signal, stop.signal]));
       const round = async (): Promise<void> => {

@@ -1,16 +1,10 @@
 import { type Meta, type Nodes, RobustError } from '@robustmq/core';
 import { JSON_CODEC, registeredNodes, Service } from '@robustmq/core/internal/cluster';
 import { isObject, type JsonObject } from '@robustmq/core/internal/config';
-import { errorMessage, servicesOf, sleep } from '@robustmq/core/internal/runtime';
+import { errorMessage, sleep } from '@robustmq/core/internal/runtime';
 import { TABLE_DIRECTORY } from '@robustmq/core/internal/settings';
-import type { InternalStorage } from '@robustmq/core/internal/storage';
-import {
-  DROPPED_SEGMENTS,
-  droppedSegments,
-  KeptSegments,
-  NO_ARCHIVE,
-  usersOfInstance,
-} from '@robustmq/core/internal/topics';
+import { type InternalStorage, servicesOf } from '@robustmq/core/internal/storage';
+import { DROPPED_SEGMENTS, droppedSegments, NO_ARCHIVE, usersOfInstance } from '@robustmq/core/internal/topics';
 import { type ProbeContext, withProbeObject } from '../../node/probe-store.ts';
 import type { AddedEngines } from './added-engines.ts';
 import { exportEngines } from './export.ts';
@@ -218,9 +212,7 @@ export class EngineChanges {
     const { meta, clock } = this.#options.common;
     for (const until = clock.monotonic() + PURGE_MS; ; await sleep({ clock }, POLL_MS)) {
       // no snapshot can use them without the instance
-      await servicesOf(this.#options.storage)
-        .get(KeptSegments)
-        ?.giveUp(({ row }) => row.instance === name);
+      await servicesOf(this.#options.storage).keptSegments.giveUp(({ row }) => row.instance === name);
       const { length } = await droppedSegments(meta, name);
       if (length === 0) return;
       if (clock.monotonic() >= until) throw notEmpty(name, length, 'segment');

@@ -1,5 +1,6 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { StorageAdapter } from '@robustmq/core';
-import { mirrorsOf, selects } from '@robustmq/core/internal/mirror';
+import { selects } from '@robustmq/core/internal/mirror';
 import type { SourceConfig } from '@robustmq/core/internal/settings';
 
 /** Queues that the AMQP broker names, RocketMQ's retry and dead-letter topics, and the dead letters of MQTT bridges. */
@@ -11,7 +12,7 @@ const CHOSEN_BY_BROKERS = /^(amqp-[^.]+\.)?amq\.gen-|^\.(RETRY|DLQ|bridge-dead)\
  * @param intake the topic for delayed messages, which the node creates itself
  */
 export function reserveNames(storage: StorageAdapter, sources: readonly SourceConfig[], intake?: string): void {
-  const mirrors = mirrorsOf(storage);
+  const { mirrors } = servicesOf(storage);
   mirrors.reserveNames((topic) => {
     if (topic === intake || CHOSEN_BY_BROKERS.test(topic)) return undefined;
     const matching = sources.filter(({ topics }) => selects(topics, topic));

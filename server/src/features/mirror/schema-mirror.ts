@@ -1,8 +1,8 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { SchemaRegistry, WantedSchemas } from '@robustmq/broker-common/internal/schemas';
 import type { Finding } from '@robustmq/broker-kafka/internal/mirror';
 import { type Clock, type Logger, type Nodes, RobustError, type StorageAdapter, StorageError } from '@robustmq/core';
 import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
-import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { errorMessage, Loop } from '@robustmq/core/internal/runtime';
 import type { SourceConfig } from '@robustmq/core/internal/settings';
 import type { SchemasJson } from './mirror-json.ts';
@@ -83,7 +83,7 @@ export class SchemaMirror {
 
   get isFollowed(): boolean {
     const { storage, source } = this.#options;
-    const mirrors = mirrorsOf(storage);
+    const { mirrors } = servicesOf(storage);
     return mirrors.hasMirrors(source.name) || !mirrors.hasPromoted(source.name);
   }
 
@@ -94,7 +94,7 @@ export class SchemaMirror {
    */
   checkFirstMirror(): void {
     const { storage, registry, source } = this.#options;
-    if (!this.isFollowed || mirrorsOf(storage).hasMirrors(source.name)) return;
+    if (!this.isFollowed || servicesOf(storage).mirrors.hasMirrors(source.name)) return;
     const ids = registry.ids.clashingWith(source.name);
     if (ids.length === 0) return;
     const listed = ids.slice(0, MAX_LISTED_IDS).join(', ') + (ids.length > MAX_LISTED_IDS ? ' and more' : '');

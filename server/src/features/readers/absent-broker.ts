@@ -1,12 +1,9 @@
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { Readers } from '@robustmq/core/internal/shard';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { OpenNode } from '../../node/feature-steps.ts';
 
 /** Sessions outlive a start with MQTT turned off, and other nodes of a cluster may serve them. */
 export function answerForSessions({ storage, common: { clock, signal } }: OpenNode): void {
-  servicesOf(storage)
-    .get(Readers)
-    ?.register('session', {
+  servicesOf(storage).readers.register('session', {
       mayRead: () => storage.topic('__sessions') !== undefined,
       async claims(questions) {
         const { storedSessionClaims } = await import('@robustmq/broker-mqtt/internal');
@@ -18,9 +15,7 @@ export function answerForSessions({ storage, common: { clock, signal } }: OpenNo
 /** Without the RocketMQ broker, a node cannot ask how far a group has read its retry topic, so it keeps all of it. */
 export function answerForRetries({ storage }: OpenNode): void {
   const reader = 'a RocketMQ group, which this node cannot ask';
-  servicesOf(storage)
-    .get(Readers)
-    ?.register('rocketmq-retry', {
+  servicesOf(storage).readers.register('rocketmq-retry', {
       mayRead: ({ name }) => name.startsWith('.RETRY.') && storage.topic('__robust.rocketmq') !== undefined,
       claims: async (questions) => questions.map(({ topic, shard }) => ({ topicId: topic.id, shard, reader, from: 0 })),
     });

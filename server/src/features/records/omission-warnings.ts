@@ -1,5 +1,5 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { OMISSIONS, OmissionWatch } from '@robustmq/broker-common/internal/log';
-import { servicesOf } from '@robustmq/core/internal/runtime';
 import type { NodeParts } from '../../node/node-parts.ts';
 
 /** How long a warning stays after its last cause. */
@@ -22,7 +22,7 @@ export function warnOfOmissions({ metrics, machineClock: clock, readiness, featu
     known.until = clock.monotonic() + WARNING_MS;
     known.topic = topic;
   });
-  featureSteps.push({ prepare: ({ storage }) => void servicesOf(storage).set(OmissionWatch, watch) });
+  featureSteps.push({ prepare: ({ storage }) => void servicesOf(storage).brokers.set(OmissionWatch, watch) });
   readiness.warningSources.push(() =>
     kinds
       .filter(({ until }) => until > clock.monotonic())

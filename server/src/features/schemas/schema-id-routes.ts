@@ -1,8 +1,8 @@
 /** Schema registry routes that find a schema by its id or guid. */
 
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { SchemaRegistry, StoredSchema } from '@robustmq/broker-common/internal/schemas';
 import type { StorageAdapter } from '@robustmq/core';
-import { mirrorsOf } from '@robustmq/core/internal/mirror';
 import { Pace } from '@robustmq/core/internal/runtime';
 import type { FastifyInstance } from 'fastify';
 import { mayDo } from '../../admin/allow.ts';
@@ -83,5 +83,5 @@ async function checkId(
   const name = /^(.+)-(key|value)$/.exec(request.query.subject ?? '')?.[1];
   const topic = name !== undefined && mayDo(request, 'describe', { type: 'topic', name }) && storage.topic(name);
   if (topic) await ids.check(id, topic);
-  else ids.checkKnown(id, (source) => mirrorsOf(storage).hasMirrors(source) || mirrorsOf(storage).hasPromoted(source));
+  else ids.checkKnown(id, (source) => servicesOf(storage).mirrors.hasMirrors(source) || servicesOf(storage).mirrors.hasPromoted(source));
 }

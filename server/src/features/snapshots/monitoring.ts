@@ -1,8 +1,6 @@
-import { RestoreChecks } from '@robustmq/core/internal/archive';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { DAMAGE_CODES } from '@robustmq/core/internal/cli';
 import { StoreLeases } from '@robustmq/core/internal/engine';
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { KeptSegments } from '@robustmq/core/internal/topics';
 import type { AdminContext } from '../../admin/context.ts';
 import { SlowReading } from '../../metrics/slow-reading.ts';
 import type { BackupStatus } from '../../node/readiness.ts';
@@ -34,7 +32,7 @@ export function monitorBackup(context: AdminContext, settings: BackupEvidence['s
   reports.serve(context, { archiveEvidence });
   readiness.backup = async () => {
     await archives.refresh();
-    const keptBytes = readiness.storage && servicesOf(readiness.storage).get(KeptSegments)?.totalBytes;
+    const keptBytes = readiness.storage && servicesOf(readiness.storage).keptSegments.totalBytes;
     return { ...status(), ...(keptBytes && { keptBytes }) };
   };
   readiness.warningSources.push(() => backupWarnings(evidence()));
@@ -55,7 +53,7 @@ export function monitorBackup(context: AdminContext, settings: BackupEvidence['s
 function archiveEvidence(context: AdminContext): ArchiveEvidence {
   const { problems, warnings } = context.status();
   return {
-    checkedAt: servicesOf(context.storage()).get(RestoreChecks)?.passedAt,
+    checkedAt: servicesOf(context.storage()).restoreChecks.passedAt,
     isFailing: context.services.get(StoreLeases).hasFailingStore,
     hasDamage: [...problems, ...warnings].some(({ code }) => DAMAGE_CODES.some((damage) => damage === code)),
   };

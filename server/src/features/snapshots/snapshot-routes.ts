@@ -1,7 +1,8 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { RobustError } from '@robustmq/core';
 import { StoreLeases } from '@robustmq/core/internal/engine';
 import { FirstCluster, readOrigin } from '@robustmq/core/internal/recovery';
-import { errorToJson, servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
+import { errorToJson, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { SnapshotManifest, TakeProgress } from '@robustmq/core/internal/snapshot';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
@@ -42,7 +43,7 @@ export const feature: NodeFeature = (app, context, parts) => {
   let running: Promise<void> | undefined;
   parts.featureSteps.push({
     async prepare({ common, storage, node, engines: { instances } }) {
-      servicesOf(storage).set(FirstCluster, new FirstCluster(await readOrigin(common.meta)));
+      servicesOf(storage).brokers.set(FirstCluster, new FirstCluster(await readOrigin(common.meta)));
       // the list of open engines has the latest credentials
       const config = { ...parts.config, engines: parts.nodeEngines };
       parts.services.add(new NodeSnapshots({ ...common, config, storage, instances, node, nodes: parts.links?.nodes }));

@@ -35,14 +35,14 @@ export interface TablesStart {
  * serves before the tables start, and the first topic with a table may be deleted before they have opened.
  * @returns the function to call with the result of {@link startTables}
  */
-export function holdTopicChanges(common: CommonContext, { holds }: InternalStorage): (start: TablesStart) => void {
+export function holdTopicChanges(common: CommonContext, { services }: InternalStorage): (start: TablesStart) => void {
   let isStarted = false;
   const { promise: started, resolve: release } = Promise.withResolvers<TablesStart>();
   const waitForStart = async (): Promise<TablesStart> => {
     if (await settlesWithin(common.clock, DELETION_WAIT_MS, started)) return await started;
     throw new StorageError('NODE_DOWN', 'the node is still starting; try again later');
   };
-  const successor = holds.register(TABLE_HOLD, {
+  const successor = services.holds.register(TABLE_HOLD, {
     from: () => 0,
     async beforeCreate(name) {
       if (isStarted || !(await hasTables(common))) return;

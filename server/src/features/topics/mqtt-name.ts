@@ -1,7 +1,7 @@
 /** Decides whether `topic create` gives a topic the MQTT name of the same spelling. */
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { CatchAllNames, configurationOf, mayReadAndWrite } from '@robustmq/broker-common/internal/topics';
 import type { Principal } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
 import type { AdminContext } from '../../admin/context.ts';
 
 /** Why the new topic gets no MQTT name, as a warning for its creator. Undefined if it gets the name. */
@@ -21,7 +21,7 @@ export async function mqttNameWarning(
 
 /** A report: what uses the name on this node. `null` if the node has no MQTT broker. */
 export async function mqttNameUse(context: AdminContext, name: string): Promise<{ user?: string } | null> {
-  const names = servicesOf(context.storage()).get(CatchAllNames);
+  const names = servicesOf(context.storage()).brokers.get(CatchAllNames);
   if (names === undefined) return null;
   const user = await names.userOf(name);
   return user === undefined ? {} : { user };
@@ -32,7 +32,7 @@ async function reasonAgainst(
   creator: Principal | undefined,
   name: string,
 ): Promise<string | undefined> {
-  const catchAll = servicesOf(context.storage()).get(CatchAllNames)?.topic;
+  const catchAll = servicesOf(context.storage()).brokers.get(CatchAllNames)?.topic;
   const topics = (): string[] => (catchAll === undefined ? [] : [catchAll]);
   const resource = { type: 'mqtt-topic', name, topics, isMqttOnly: () => true } as const;
   if (creator !== undefined && !mayReadAndWrite(context.access, creator, resource))

@@ -1,9 +1,9 @@
 /** `topic delete --erase`: it succeeds only if nothing keeps the records. */
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { isLetterWithRecordOf, letterTopicsAmong } from '@robustmq/broker-common/internal/queue';
 import { isStorageError, RobustError } from '@robustmq/core';
-import { errorMessage, servicesOf, settlesWithin } from '@robustmq/core/internal/runtime';
+import { errorMessage, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { Copies, CopySearch } from '@robustmq/core/internal/snapshot';
-import { KeptSegments } from '@robustmq/core/internal/topics';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { parseSwitch } from '../../admin/query.ts';
@@ -27,7 +27,7 @@ export function erasing(context: AdminContext): TopicExtension {
       if (!parseSwitch('erase', request.query.erase)) return await next();
       allow(request, 'alter');
       const { id } = storage().topic(name) ?? {};
-      const erase = async () => await servicesOf(storage()).get(KeptSegments)?.erase(name, id);
+      const erase = async () => await servicesOf(storage()).keptSegments.erase(name, id);
       if (id === undefined && (await erase())) return await refuseCopies(context, name);
       const response = await next({ erase: true }).catch(async (error: unknown) => {
         if (!isStorageError(error, 'TOPIC_UNKNOWN')) throw error;

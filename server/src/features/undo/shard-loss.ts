@@ -1,8 +1,7 @@
 /** Finds the offsets of one shard that a deletion, a purge or new settings remove. */
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { SegmentInfo, Shard, ShardOffsets, TopicSettings } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
 import type { DeletingChange } from '@robustmq/core/internal/settings';
-import { Readers } from '@robustmq/core/internal/shard';
 import type { AdminContext } from '../../admin/context.ts';
 
 /** Records that expire within this time count as deleted at once. */
@@ -68,9 +67,9 @@ export async function lossByChange(
 async function firstClaim({ storage }: AdminContext, shard: Shard, before: number, unanswered: Set<Shard>) {
   const question = { topic: shard.topic, shard: shard.index, before, purpose: 'built-in', isUrgent: true } as const;
   unanswered.add(shard);
-  const claims = await servicesOf(storage()).get(Readers)?.claims(question);
+  const claims = await servicesOf(storage()).readers.claims(question);
   unanswered.delete(shard);
-  return claims?.filter(({ from }) => from < before).sort((a, b) => a.from - b.from)[0];
+  return claims.filter(({ from }) => from < before).sort((a, b) => a.from - b.from)[0];
 }
 
 async function storedIn(shard: Shard): Promise<Stored> {

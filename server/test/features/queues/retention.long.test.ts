@@ -1,7 +1,6 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { shardOf } from '@robustmq/broker-common/internal/topics';
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { Readers } from '@robustmq/core/internal/shard';
 import { expect, test } from 'vitest';
 import { readAll } from '../../../../core/test/storage/harness.ts';
 import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
@@ -134,8 +133,8 @@ test("a group's message stays while its dead letter cannot be written, and a wor
     await cli('user alter ann --role none');
     await publish('jobs', 'fine', 'bad');
     const shard = (name) => node.storage.shard(node.storage.topic(name), 0);
-    const readers = servicesOf(node.storage).get(Readers);
-    await servicesOf(node.storage).get(Queues).giveBack('group', 'g', shard('jobs'), 1, 'rejected');
+    const { readers } = servicesOf(node.storage);
+    await servicesOf(node.storage).brokers.get(Queues).giveBack('group', 'g', shard('jobs'), 1, 'rejected');
     expect(await readers.firstOwed(shard('jobs'), 2)).toEqual({ offset: 1, reader: 'dead letters of group "g"' });
     await cli('user alter ann --role admin');
     await untilDead('failed', 1);
@@ -189,7 +188,7 @@ test('a queue whose position in one topic is deleted keeps only its other topics
       await publish(topic, 'a');
     }
     // as DeleteShareGroupOffsets does
-    await servicesOf(node.storage).get(Queues).delete('work', node.storage.topic('old'));
+    await servicesOf(node.storage).brokers.get(Queues).delete('work', node.storage.topic('old'));
     clock.leap(NINE_DAYS_MS);
     await untilEmpty('old');
     expect(await workOff('work', 'new')).toEqual(['a']);
@@ -214,7 +213,7 @@ test('a node without the RocketMQ broker keeps the retries of its groups', () =>
     await storage.internalTopic('__robust.rocketmq');
     const claimsOn = async (name) => {
       const question = { topic: await storage.createTopic(name), shard: 0, before: 1, purpose: 'built-in' };
-      return await servicesOf(storage).get(Readers).claims(question);
+      return await servicesOf(storage).readers.claims(question);
     };
     expect(await claimsOn('.RETRY.g')).toMatchObject([{ from: 0, reader: expect.stringContaining('cannot ask') }]);
     expect(await claimsOn('t')).toEqual([]);

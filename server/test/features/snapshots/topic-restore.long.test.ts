@@ -1,8 +1,7 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { encodeBatch } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { Readers } from '@robustmq/core/internal/shard';
 import { timeOfName } from '@robustmq/core/internal/snapshot';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
@@ -543,8 +542,7 @@ test('a sleeping reader does not hide what a return to the built-in retention ha
   await append(node, 'orders', ['a', 'b', 'c']);
   const wants = ({ offset }) => (offset === 0 ? 'device' : undefined);
   const claim = { topicId: node.storage.topic('orders').id, shard: 0, reader: 'device', from: 0, wants };
-  servicesOf(node.storage)
-    .get(Readers)
+  servicesOf(node.storage).readers
     .register('test', { claims: async () => [claim] });
   clock.leap(9 * DAY);
   await nextSnapshot(node);

@@ -1,6 +1,5 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { encodeBatch } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
-import { Readers } from '@robustmq/core/internal/shard';
 import { expect, test } from 'vitest';
 import { command, urlOf, withNode } from '../../support/node-fixture.ts';
 
@@ -84,7 +83,7 @@ test('writing a retention where none was needs --yes while a durable reader is o
     await fill(node);
     let from = 15;
     const claims = async () => [{ topicId: node.storage.topic('t').id, shard: 0, reader: 'queue "slow"', from }];
-    servicesOf(node.storage).get(Readers).register('test', { claims });
+    servicesOf(node.storage).readers.register('test', { claims });
     expect(await alter()).toMatchObject({ code: 1, error: expect.stringMatching(/queue "slow".*up to 5 records/) });
     from = 20;
     expect((await alter()).code).toBe(0);
@@ -95,7 +94,7 @@ test('a change asks the readers without a pause, and names them if they do not a
     await fill(node);
     const asked = [];
     const claims = (questions) => new Promise(() => asked.push(...questions));
-    servicesOf(node.storage).get(Readers).register('test', { claims });
+    servicesOf(node.storage).readers.register('test', { claims });
     const { code, error } = await command(['topic', 'alter', 't', '--retention', '30d'], { node });
     expect([code, error]).toEqual([1, expect.stringContaining('durable readers do not answer')]);
     expect(asked).toMatchObject([{ isUrgent: true }]);

@@ -3,7 +3,6 @@
  * never gains any. Deny rules still stop it, including those that were deleted with the author.
  */
 import type { Operation, Principal, Resource, Role } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/runtime';
 import type { AccessStore } from '../access-store.ts';
 import { allowsTopicName, type RuleBook, type Verdict } from '../rules.ts';
 import type { AmqpAuthor, AmqpResource, AmqpTarget, Grant } from './resource.ts';
@@ -17,10 +16,6 @@ export class Grants {
   constructor(store: AccessStore, roleOf: (principal: Principal) => Role) {
     this.#store = store;
     this.#roleOf = roleOf;
-  }
-
-  static of(access: object | undefined): Grants | undefined {
-    return access && servicesOf(access).get(Grants);
   }
 
   /** What to store with an authorized dead-letter route or delayed message that uses the exchange. */

@@ -1,6 +1,6 @@
 import { RobustError } from '@robustmq/core';
 import { FollowedRows, type FollowedRowsOptions, type RowCodec, rowCodec, rowsOf } from '@robustmq/core/internal/meta';
-import { KeyedLock, servicesOf } from '@robustmq/core/internal/runtime';
+import { KeyedLock } from '@robustmq/core/internal/runtime';
 import { checkRuleUser } from '../check-rule.ts';
 import { digestOf } from '../rows.ts';
 import type { AmqpResource, AmqpTarget } from './resource.ts';
@@ -31,11 +31,6 @@ export class AmqpPermissions {
   readonly #userByKey = new Map<string, string>();
   /** By user. An import would otherwise conflict with itself. */
   readonly #changing = new KeyedLock();
-
-  /** The permissions of an `Access`. They are not one of its members, because those are public API. */
-  static of(access: object | undefined): AmqpPermissions | undefined {
-    return access && servicesOf(access).get(AmqpPermissions);
-  }
 
   async open(context: Context): Promise<void> {
     const rows = await FollowedRows.open({

@@ -1,9 +1,9 @@
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { appendWhenReady, recordsAt } from '@robustmq/broker-common/internal/log';
 import type { Message } from '@robustmq/broker-common/internal/mqtt';
 import { type BrokerContext, encodeBatch, type InternalTopic, type RecordToWrite, type Shard } from '@robustmq/core';
 import { heldTopicOf } from '@robustmq/core/internal/broker';
-import { lruCache, Semaphore, servicesOf, splitBySize } from '@robustmq/core/internal/runtime';
-import { Readers } from '@robustmq/core/internal/shard';
+import { lruCache, Semaphore, splitBySize } from '@robustmq/core/internal/runtime';
 import type { ShardOffset } from '../../fanout/shared-group.ts';
 import type { MqttServices } from '../../services.ts';
 import type { StoredShardOffset } from '../../session/records.ts';
@@ -126,7 +126,7 @@ export class HeldLog {
     if (shard === undefined) return;
     const bytes = (this.queues.count > 0 ? await shard.segments() : []).reduce((sum, one) => sum + one.bytes, 0);
     const held = bytes > 0 ? [[readerNameOf(this.#bridge), bytes] as const] : [];
-    servicesOf(this.#ctx.storage).get(Readers)?.held.set('held messages', shard.topic, 0, held);
+    servicesOf(this.#ctx.storage).readers.held.set('held messages', shard.topic, 0, held);
   }
 
   #entryOf(refused: Refused): { refused: Refused; record: RecordToWrite; bytes: number } {
