@@ -24,6 +24,9 @@ import type { EngineFactory, EngineHarness, ServiceControl } from './check.ts';
 import type { FlakyLink } from './faults-net/flaky-link.ts';
 import { SeverableMeta } from './severable-meta.ts';
 
+/** An engine's context before `openInstance` completes it. */
+type GivenContext = Omit<EngineContext, 'health' | 'isGone' | 'node' | 'registeredNodes' | 'usage'>;
+
 export interface WorldOptions extends ServiceControl {
   /** The instance's settings, with defaults filled in. */
   readonly config: unknown;
@@ -32,9 +35,7 @@ export interface WorldOptions extends ServiceControl {
   /** @internal Leaves the engine closed, because it may not even open on a faulty store. */
   readonly withoutEngine?: boolean;
   /** Modifies the context that is passed to the instance. */
-  readonly adjust?: (
-    context: Omit<EngineContext, 'health' | 'node' | 'usage'>,
-  ) => Omit<EngineContext, 'health' | 'node' | 'usage'>;
+  readonly adjust?: (context: GivenContext) => GivenContext;
 }
 
 /** An engine instance that can be closed or crashed. */

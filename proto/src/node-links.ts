@@ -165,7 +165,7 @@ export class NodeLinks implements Nodes {
   /**
    * Calls over dedicated connections, so that pings do not queue behind requests that the other node is slow to answer.
    */
-  get pings(): Nodes {
+  get pings(): Pick<Nodes, 'call' | 'serve'> {
     return {
       call: (node, service, request, options) =>
         this.#isClosed ? this.call(node, service, request) : this.#link(node, 'pings').call(service, request, options),

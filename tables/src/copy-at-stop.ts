@@ -1,8 +1,9 @@
 /** Lets tables catch up before their node stops. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import type { Shard, Topic } from '@robustmq/core';
 import { settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import { NO_TABLE, tableSettingsOf } from '@robustmq/core/internal/settings';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { readLogEnds } from './backlog.ts';
 import type { TableContext } from './context.ts';
 import { lagOf } from './last-copy.ts';

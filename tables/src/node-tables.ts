@@ -1,8 +1,8 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { tableSubjectOf } from '@robustmq/broker-common/internal/schemas';
 import { isStorageError, type Meta, type Metrics, type Nodes } from '@robustmq/core';
 import { type Problem, registerPools, settlesWithin } from '@robustmq/core/internal/runtime';
 import { NO_TABLE, TABLE_CHUNKS_AT_ONCE, TABLE_HOLD, tableSettingsOf } from '@robustmq/core/internal/settings';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { accountOf, rowsNotInLog, withRestMissed } from './accounting.ts';
 import { type LogEnds, lagsOf, readLogEnds, totalLag } from './backlog.ts';
 import { type TableContext, tableCounters } from './context.ts';
@@ -62,13 +62,13 @@ export class NodeTables implements Tables {
     const fence = new TopicFence(this.#context, options.nodeId, options.nodes);
     const reuse = new NameReuse(this.#context);
     servicesOf(options.storage).holds.register(TABLE_HOLD, {
-        beforeCreate: (name) => reuse.prepare(name),
-        deleteWhenRead: (topic, remove) => deleteWhenCopied(this.#context, this.#writers, fence, topic, remove),
-        from: ({ id, settings }, shard) => {
-          const head = rows.head(keyOf({ topicId: id, store: tableSettingsOf(settings)?.to ?? NO_TABLE }));
-          return head?.isDropping ? 0 : (head?.next[shard] ?? 0);
-        },
-      });
+      beforeCreate: (name) => reuse.prepare(name),
+      deleteWhenRead: (topic, remove) => deleteWhenCopied(this.#context, this.#writers, fence, topic, remove),
+      from: ({ id, settings }, shard) => {
+        const head = rows.head(keyOf({ topicId: id, store: tableSettingsOf(settings)?.to ?? NO_TABLE }));
+        return head?.isDropping ? 0 : (head?.next[shard] ?? 0);
+      },
+    });
   }
 
   static async open(options: NodeTablesOptions): Promise<NodeTables> {

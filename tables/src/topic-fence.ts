@@ -1,9 +1,9 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { otherNodeIds } from '@robustmq/broker-common/internal/net';
 import { valueService } from '@robustmq/broker-common/internal/state';
 import { isStorageError, type Nodes, type Topic } from '@robustmq/core';
 import type { Service } from '@robustmq/core/internal/cluster';
 import { sleep } from '@robustmq/core/internal/runtime';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { TableContext } from './context.ts';
 
 const LEASE_MS = 15_000;

@@ -100,8 +100,8 @@ export class AmqpBroker implements Broker {
         },
       },
       identify: async (login) => identify(ctx, login, isGuest(ctx, login)),
-      isValid: (principal) => authenticator?.isValid?.(principal) ?? true,
-      meter: (principal, clientId) => authenticator?.meter?.(principal, { clientId, protocol: PROTOCOL }),
+      isValid: (principal) => authenticator?.isValid(principal) ?? true,
+      meter: (principal, clientId) => authenticator?.meter(principal, { clientId, protocol: PROTOCOL }),
       closed: (connection) => this.#connections.delete(connection),
     };
     this.#unwatchIsolation = watchIsolation(ctx, () => {

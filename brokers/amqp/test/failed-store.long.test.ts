@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { type Broker, noopMetrics, silentLogger, systemRandom } from '@robustmq/core';
 import { MemoryShare } from '@robustmq/core/internal/runtime';
+import { fakeAuthorizer } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import amqplib from 'amqplib';
 import rhea from 'rhea';
@@ -42,7 +43,7 @@ async function openBroker(): Promise<void> {
     node: { id: 1, clusterId: 'test' },
     storage: world.storage,
     meta,
-    authorizer: { authorize: () => true },
+    authorizer: fakeAuthorizer(),
     memory,
     clock: world.clock,
     random: systemRandom,

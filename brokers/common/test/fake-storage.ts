@@ -1,8 +1,33 @@
+import { randomUUID } from 'node:crypto';
+import {
+  type AlterTopicOptions,
+  type AppendResult,
+  type CreateTopicOptions,
+  isStorageError,
+  nextOffset,
+  noopMetrics,
+  type ProducerState,
+  patchOffsetAndEpoch,
+  type ReadOptions,
+  readHeader,
+  type SegmentInfo,
+  type Shard,
+  type ShardFollower,
+  type ShardOffsets,
+  type ShardRead,
+  type StorageAdapter,
+  StorageError,
+  type StoragePlacement,
+  type StoredOnInstance,
+  systemClock,
+  type Topic,
+  type TopicEvent,
+  type TopicOverrides,
+  type TopicSettings,
+} from '@robustmq/core';
+import { checkBatch } from '@robustmq/core/internal/batch';
 import { SharedServices } from '@robustmq/core/internal/runtime';
 import { Readers } from '@robustmq/core/internal/shard';
-import { randomUUID } from 'node:crypto';
-import { type AlterTopicOptions, type AppendResult, type CreateTopicOptions, isStorageError, nextOffset, type ProducerState, patchOffsetAndEpoch, type ReadOptions, readHeader, type SegmentInfo, type Shard, type ShardFollower, type ShardOffsets, type ShardRead, type StorageAdapter, StorageError, type StoragePlacement, type StoredOnInstance, type Topic, type TopicEvent, type TopicOverrides, type TopicSettings, noopMetrics, systemClock } from '@robustmq/core';
-import { checkBatch } from '@robustmq/core/internal/batch';
 import { flatName } from '@robustmq/core/internal/topics';
 import type { TopicPolicy } from '../../../core/src/settings/policy.ts';
 
@@ -34,6 +59,7 @@ export class FakeStorage implements StorageAdapter {
 
   readonly services = {
     readers: new Readers({ clock: systemClock, metrics: noopMetrics, signal: new AbortController().signal }),
+    mirrors: { reservedFor: () => undefined },
     brokers: new SharedServices(),
   };
 

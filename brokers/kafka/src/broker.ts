@@ -148,7 +148,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
 
   ctx.authenticator?.onChange(() => {
     for (const { connection, identity } of open)
-      if (identity.principal !== undefined && ctx.authenticator?.isValid?.(identity.principal) === false)
+      if (identity.principal !== undefined && ctx.authenticator?.isValid(identity.principal) === false)
         connection.close('refused', 'its login is no longer valid');
   });
 

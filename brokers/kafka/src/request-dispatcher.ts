@@ -119,7 +119,7 @@ export class RequestDispatcher {
     try {
       metrics.api(pending.entry.api.name).seconds.observe((clock.monotonic() - since) / 1000);
       const throttled = this.#throttled(pending, answer);
-      const synced = pending.hasAuditLines ? authorizer.auditSynced?.() : undefined;
+      const synced = pending.hasAuditLines ? authorizer.auditSynced() : undefined;
       const done = synced ? synced.then(this.#answer.bind(this, pending, throttled)) : this.#answer(pending, throttled);
       if (done !== undefined) this.#closeOnFailure(pending.slot, done);
     } catch (error) {

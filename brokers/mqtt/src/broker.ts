@@ -1,4 +1,3 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import type { Duplex } from 'node:stream';
 import { identify } from '@robustmq/broker-common/internal/access';
 import { Publisher } from '@robustmq/broker-common/internal/log';
@@ -17,9 +16,9 @@ import { Queues } from '@robustmq/broker-common/internal/queue';
 import { addLateRouter, CatchAllNames, reserveTopics } from '@robustmq/broker-common/internal/topics';
 import type { Broker, BrokerContext, ConnectedClients, Listener, Principal, RetainedStore } from '@robustmq/core';
 import { MAX_DECOMPRESSED_BYTES } from '@robustmq/core/internal/batch';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import { hasOtherStores } from '@robustmq/core/internal/cluster';
 import { Pace, registerPools } from '@robustmq/core/internal/runtime';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { withAmqTopic } from './amq-topic.ts';
 import { amqpRefusal } from './amqp-refusal.ts';
 import { Bridges } from './bridges/bridges.ts';
@@ -149,9 +148,9 @@ export class MqttBroker implements Broker {
     const sys = sysTopics({ clock, traffic, feed: this.#feed, retained, clients: () => this.#connections.size });
     const events = new ClientEvents(ctx, sys);
     const wills = new Wills(publishing, sys, storage);
-    const isDeleted = (user: string): boolean => ctx.authenticator?.isDeleted?.(user) ?? false;
+    const isDeleted = (user: string): boolean => ctx.authenticator?.isDeleted(user) ?? false;
     const takeovers = new TakeoverRights(ctx, mapping, (principal, operation, name, affectsOthers = false) =>
-      wouldAllow(ctx.authorizer, principal, operation, {
+      ctx.authorizer.wouldAllow(principal, operation, {
         ...rights.resourceOf(principal, targetName(name)),
         affectsOthers,
       }),
@@ -197,7 +196,7 @@ export class MqttBroker implements Broker {
     this.retained = new RetainedAdmin({ retained, publishing: direct, clock, rights });
     // client events show the same addresses and user names as the list of clients, and need the same permission
     const mayReadEvents = (principal: Principal): boolean =>
-      wouldAllow(ctx.authorizer, principal, 'describe', { type: 'cluster' });
+      ctx.authorizer.wouldAllow(principal, 'describe', { type: 'cluster' });
     const hidesEvents = (principal: Principal, name: string): boolean =>
       matchesEvents(name) && !mayReadEvents(principal);
     this.#services = {
@@ -233,8 +232,8 @@ export class MqttBroker implements Broker {
         const bridge = (login.user ?? login.password ?? login.certificate) && Bridge.of(storage);
         return bridge && !bridge.isJoined ? bridge.joined.then(() => identify(ctx, login)) : identify(ctx, login);
       },
-      isValid: (principal) => ctx.authenticator?.isValid?.(principal) ?? true,
-      meter: (principal, clientId) => ctx.authenticator?.meter?.(principal, { clientId, protocol: 'mqtt' }),
+      isValid: (principal) => ctx.authenticator?.isValid(principal) ?? true,
+      meter: (principal, clientId) => ctx.authenticator?.meter(principal, { clientId, protocol: 'mqtt' }),
       authorize: (principal, operation, written, filters) => {
         const name = operation === 'write' && ctx.later !== undefined ? targetName(written) : written;
         if (operation === 'read' && hidesEvents(principal, name))
@@ -248,7 +247,7 @@ export class MqttBroker implements Broker {
         }),
       mayRead: (principal, name, filters) =>
         !hidesEvents(principal, name) &&
-        wouldAllow(ctx.authorizer, principal, 'read', rights.resourceOf(principal, name, filters)),
+        ctx.authorizer.wouldAllow(principal, 'read', rights.resourceOf(principal, name, filters)),
       amqpRefusal: (principal, operation, name) =>
         amqpRefusal(ctx, principal, operation, rights.resourceOf(principal, targetName(name))),
       publishRefusal: (principal, name) => publishRefusal(ctx, rights, principal, targetName(name)),

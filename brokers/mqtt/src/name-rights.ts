@@ -2,7 +2,6 @@ import type { MqttResource } from '@robustmq/broker-common/internal/access';
 import { hasMqttName, type TopicMapping } from '@robustmq/broker-common/internal/mqtt';
 import { filterMatches, hasWildcard, mayNameTopic, topicInTenant } from '@robustmq/broker-common/internal/topics';
 import type { Authorizer, BrokerContext, Operation, Principal, StorageAdapter, Topic } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 
 type Filters = MqttResource['filters'];
 
@@ -39,7 +38,7 @@ export class NameRights {
     if (!this.#hasLeft(name, topic)) return true;
     const resource = this.resourceOf(principal, name, filters);
     const isMqttOnly = (): boolean => !this.wasNameOf(name, topic);
-    return wouldAllow(this.#authorizer, principal, operation, inTopic(resource, topic.name, isMqttOnly));
+    return this.#authorizer.wouldAllow(principal, operation, inTopic(resource, topic.name, isMqttOnly));
   }
 
   /** Whether a name or filter reaches the topic only by the topic's own MQTT name, which a mapping has since taken. */
@@ -52,7 +51,7 @@ export class NameRights {
   isLostToTopic(principal: Principal, name: string): boolean {
     if (this.isMqttOnly(name)) return false;
     const inCatchAll = inTopic(this.resourceOf(principal, name), this.#mapping.catchAll, () => true);
-    return wouldAllow(this.#authorizer, principal, 'write', inCatchAll);
+    return this.#authorizer.wouldAllow(principal, 'write', inCatchAll);
   }
 
   /** Whether a name or filter reaches topics only through mappings and the catch-all, and none by the topic's name. */

@@ -2,7 +2,6 @@
 import { Access, allowsTopicName, reachesNamedTopic } from '@robustmq/broker-common/internal/access';
 import { DEFAULT_TENANT, filterMatches, swapSeparators } from '@robustmq/broker-common/internal/topics';
 import type { AccessRule, BrokerContext } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { namedTopicsOf } from './bridges/mqtt-only.ts';
 import type { Retained } from './retained.ts';
@@ -56,7 +55,7 @@ function hasLimitedPermission({ accessControl, authorizer }: Context, name: stri
       const pattern = own?.in(exchange.vhost)?.[right];
       if (pattern === undefined || !own?.matches(pattern, exchange.name)) return false;
       if (own.refusingKey(right, target) !== undefined) return false;
-      return !wouldAllow(authorizer, { name: user, tenant: DEFAULT_TENANT }, right, { type: 'topic', name });
+      return !authorizer.wouldAllow({ name: user, tenant: DEFAULT_TENANT }, right, { type: 'topic', name });
     }),
   );
 }

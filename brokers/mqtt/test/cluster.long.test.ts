@@ -1,4 +1,4 @@
-import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
+import { fakeAuthenticator } from '@robustmq/core/internal/testing';
 import mqtt from 'mqtt';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';
@@ -48,11 +48,10 @@ describe('a client of a cluster', () => {
   });
 
   test('resumes a session only as the same user, even after the node that held it was killed', async () => {
-    const authenticator = {
+    const authenticator = fakeAuthenticator({
       login: async ({ user }) => ({ name: user, tenant: 'default' }),
-      unnamed: () => ANONYMOUS,
       onChange: () => {},
-    };
+    });
     const [one, two, three] = await startNodes(3, { authenticator });
     const returning = { same: { username: 'alice' }, other: { username: 'bob' }, anonymous: {} };
     for (const id of Object.keys(returning)) {

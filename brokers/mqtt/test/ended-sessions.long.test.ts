@@ -1,4 +1,4 @@
-import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
+import { fakeAuthenticator } from '@robustmq/core/internal/testing';
 import { afterEach, describe, expect, test } from 'vitest';
 import { closeWorlds, World } from '../../common/test/state/world.ts';
 import { Cluster } from './cluster.ts';
@@ -30,8 +30,7 @@ function fakeUsers() {
   const deleted = new Set();
   const listeners = [];
   return {
-    login: async ({ user }) => ({ name: user, tenant: 'default' }),
-    unnamed: () => ANONYMOUS,
+    ...fakeAuthenticator({ login: async ({ user }) => ({ name: user, tenant: 'default' }) }),
     isDeleted: (user) => deleted.has(user),
     onChange: (listener) => void listeners.push(listener),
     delete(user) {

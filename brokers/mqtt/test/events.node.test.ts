@@ -1,5 +1,4 @@
-import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
-import { VirtualClock } from '@robustmq/core/internal/testing';
+import { fakeAuthenticator, VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { watchEvents } from './event-watcher.ts';
 import { Peer } from './peer.ts';
@@ -99,7 +98,7 @@ test('no event is built without a subscriber for it', async () => {
 test('events are built for a wildcard subscriber only while its user may read them', async () => {
   let mayDescribe = false;
   let changed = () => {};
-  const authenticator = { unnamed: () => ANONYMOUS, onChange: (listener) => (changed = listener) };
+  const authenticator = fakeAuthenticator({ onChange: (listener) => (changed = listener) });
   const authorize = (_, operation) => operation !== 'describe' || mayDescribe;
   const { port, metric } = await startBroker({}, { authenticator, authorize });
   const watcher = await watchEvents(port);

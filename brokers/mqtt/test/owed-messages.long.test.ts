@@ -1,6 +1,7 @@
 /** Retention asks the sessions of all nodes. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import { encodeBatch, systemClock } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { readAll } from '../../../core/test/storage/harness.ts';
 import { PersistentSession } from '../src/session/persistent-session.ts';

@@ -1,4 +1,5 @@
 import { systemClock } from '@robustmq/core';
+import { fakeAuthenticator } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { Peer } from './peer.ts';
 import { startBroker } from './start-broker.ts';
@@ -19,7 +20,7 @@ test('a client over its quota is delayed even if its message also waits for its 
   let charged = 0;
   const take = () => (++charged === 1 ? QUOTA_WAIT_MS : 0);
   const principal = { name: 'writer', tenant: 'default' };
-  const authenticator = { unnamed: () => principal, meter: () => ({ take }), onChange: () => {} };
+  const authenticator = fakeAuthenticator({ unnamed: () => principal, meter: () => ({ take }) });
   const { port } = await startBroker({}, { clock, authenticator });
   const writer = await Peer.connect(port, 'writer');
   for (const messageId of [1, 2]) writer.send({ cmd: 'publish', topic: 'new', payload: 'x', qos: 1, messageId });

@@ -12,6 +12,7 @@ import {
   systemRandom,
 } from '@robustmq/core';
 import { MemoryShare } from '@robustmq/core/internal/runtime';
+import { fakeAuthorizer } from '@robustmq/core/internal/testing';
 import { onTestFinished } from 'vitest';
 import { FakeStorage } from '../../common/test/fake-storage.ts';
 import mqtt, { type MqttSettings } from '../src/index.ts';
@@ -74,7 +75,7 @@ export async function startOn<Storage extends StorageAdapter>(
     ...(options.nodes && { nodes: options.nodes }),
     ...(options.meta && { meta: options.meta }),
     ...(options.schemas && { schemas: options.schemas }),
-    authorizer: { authorize: options.authorize ?? (() => true) },
+    authorizer: fakeAuthorizer(options.authorize),
     ...(options.authenticator && { authenticator: options.authenticator, accessControl: options.authenticator }),
     memory,
     clock: options.clock ?? systemClock,

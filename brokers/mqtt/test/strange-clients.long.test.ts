@@ -1,4 +1,4 @@
-import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
+import { fakeAuthenticator } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { Peer } from './peer.ts';
 import { startBroker } from './start-broker.ts';
@@ -55,7 +55,7 @@ test('a burst sent just before a disconnect is processed to the last message', a
 });
 
 test('a password without a user name is checked, even when anonymous clients are allowed', async () => {
-  const authenticator = { unnamed: () => ANONYMOUS, login: async () => undefined, onChange: () => {} };
+  const authenticator = fakeAuthenticator({});
   const wire = new Wire((await startBroker({}, { authenticator })).port);
   wire.send(Buffer.from('1011 00044d515454 05 42 003c 00 000163 000178'.replaceAll(' ', ''), 'hex'));
   expect((await wire.next())[3]).toBe(0x87);

@@ -46,6 +46,8 @@ export function contextOf({ config, node, dir }: Target): EngineContext {
   return {
     instance: 'proven',
     node,
+    isGone: async () => false,
+    registeredNodes: async () => [],
     dir,
     config,
     currentConfig: () => Object(config),

@@ -58,14 +58,14 @@ export interface Authenticator {
    */
   scramKeys(user: string, mechanism: ScramMechanism): ScramKeys;
   /** Returns the quota meter for an authenticated client. */
-  meter?(principal: Principal, client: { readonly clientId: string; readonly protocol: string }): QuotaMeter;
+  meter(principal: Principal, client: { readonly clientId: string; readonly protocol: string }): QuotaMeter;
   /**
    * False once the user is deleted or may no longer connect, its password has changed, or its token has expired. Pass
    * the object that the login returned.
    */
-  isValid?(principal: Principal): boolean;
+  isValid(principal: Principal): boolean;
   /** Whether a user of this name was deleted, and not created again. */
-  isDeleted?(user: string): boolean;
+  isDeleted(user: string): boolean;
   /** Calls `listener` after users or rules have changed, since connected clients may have lost permissions. */
   onChange(listener: () => void): void;
   /** Completes a SCRAM login. `isRight` says whether the client's proof was valid. */
@@ -193,14 +193,14 @@ export interface Authorizer {
   authorize(principal: Principal, operation: Operation, resource: Resource): boolean;
   /**
    * Like `authorize`, for checks that are not followed by an action, such as filtering a listing or answering a
-   * client's query about its permissions. If this method is absent, use `authorize`.
+   * client's query about its permissions. It writes no audit line.
    */
-  wouldAllow?(principal: Principal, operation: Operation, resource: Resource): boolean;
+  wouldAllow(principal: Principal, operation: Operation, resource: Resource): boolean;
   /**
    * Writes an audit line for a change that has been made; `about` says what changed. See
    * `BrokerDefinition.reportsChanges`.
    */
-  changed?(principal: Principal, operation: Operation, resource: Resource, about: string): void;
+  changed(principal: Principal, operation: Operation, resource: Resource, about: string): void;
   /** Await this before confirming a change, so that a crash cannot lose its audit line. Never rejects. */
-  auditSynced?(): Promise<void> | undefined;
+  auditSynced(): Promise<void> | undefined;
 }

@@ -11,7 +11,7 @@ export interface Nodes {
    * Like `call` with the concatenation of `parts`, but without copying them. They must stay unchanged until the call
    * has succeeded. After a failure they may still be in a socket's queue, so their memory must not be reused.
    */
-  callWithParts?(
+  callWithParts(
     node: number,
     service: string,
     parts: readonly Uint8Array[],
@@ -27,7 +27,7 @@ export interface Nodes {
    * Like `serve`, but the request's memory is reused once the handler has resolved. Neither the handler nor its
    * response may refer to the request afterwards.
    */
-  serveBorrowed?(service: string, handler: (request: Uint8Array, from: number) => Promise<Uint8Array>): () => void;
+  serveBorrowed(service: string, handler: (request: Uint8Array, from: number) => Promise<Uint8Array>): () => void;
 }
 
 export interface CallOptions {

@@ -11,11 +11,8 @@ export interface EngineContext<Config = unknown> {
   readonly instance: string;
   /** The node's id. Only one process runs with this id at a time, so any work of an earlier process has ended. */
   readonly node: number;
-  /**
-   * Whether another node will never write again, so that its leftover data may be deleted. Absent if that cannot be
-   * determined.
-   */
-  isGone?(node: number): Promise<boolean>;
+  /** Whether another node will never write again, so that its leftover data may be deleted. */
+  isGone(node: number): Promise<boolean>;
   /**
    * Calls to this instance on other nodes, for engines that keep replicas there. Absent on a standalone node. Other
    * nodes may not be reachable yet while this one opens.
@@ -27,7 +24,7 @@ export interface EngineContext<Config = unknown> {
    * The nodes of the cluster, read from Meta at each call. A node registers after its engines have opened.
    * @throws META_UNAVAILABLE
    */
-  registeredNodes?(): Promise<readonly RegisteredNode[]>;
+  registeredNodes(): Promise<readonly RegisteredNode[]>;
   /**
    * An existing directory reserved for this instance. If the engine has its own directory setting, that takes
    * precedence.

@@ -1,7 +1,7 @@
 /** What the built-in brokers and the server share beyond the broker contract. Not public API. */
 
 export { ROLES, RULE_OPERATIONS, RULE_RESOURCES } from '../broker/access.ts';
-export { CHANGE_OPERATIONS, wouldAllow } from '../broker/authorization.ts';
+export { CHANGE_OPERATIONS } from '../broker/authorization.ts';
 export { EXPIRY_HEADERS, expiresAt } from '../broker/expiry.ts';
 export {
   ALL_INTERNAL_TOPICS,

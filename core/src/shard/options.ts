@@ -44,7 +44,7 @@ export interface StorageOptions {
    * For pings between nodes, over connections that nothing else can fill up. Without it a broken data port goes
    * unnoticed.
    */
-  readonly pings?: Nodes;
+  readonly pings?: Pick<Nodes, 'call' | 'serve'>;
   /** How long this node may miss heartbeats before it is declared down; 2000 by default. */
   readonly failureTimeoutMs?: number;
   /** For a disposable broker: how long it may be down before the controller removes it; five minutes by default. */

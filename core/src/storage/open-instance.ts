@@ -12,7 +12,12 @@ import { rowsOf } from '../meta/rows-of.ts';
 import { isStorageError, StorageError } from '../runtime/errors.ts';
 import { lockDirectory } from '../runtime/fs/directory-lock.ts';
 
-export interface OpenInstanceOptions extends Omit<EngineContext, 'health' | 'lock' | 'node' | 'usage'> {
+export interface OpenInstanceOptions
+  extends Omit<EngineContext, 'health' | 'isGone' | 'lock' | 'node' | 'registeredNodes' | 'usage'> {
+  /** By default, a node is gone once it has been removed from the cluster. */
+  readonly isGone?: EngineContext['isGone'];
+  /** Read from Meta by default. */
+  readonly registeredNodes?: EngineContext['registeredNodes'];
   /** 1 by default. */
   readonly node?: number;
   /** By default, usage is not recorded. */

@@ -1,4 +1,3 @@
-import { type StorageServices } from './services.ts';
 import type {
   AlterTopicOptions,
   AppendCapacity,
@@ -39,7 +38,7 @@ import { settlesWithin } from '../runtime/async/timeout.ts';
 import { StorageError } from '../runtime/errors.ts';
 import { SharedServices } from '../runtime/shared-services.ts';
 import type { Timer } from '../runtime/world.ts';
-import { type DeleteOptions } from '../settings/hold.ts';
+import type { DeleteOptions } from '../settings/hold.ts';
 import { policyFor, type TopicPolicy, type TopicRule } from '../settings/policy.ts';
 import { ruleOf } from '../settings/settings.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
@@ -71,6 +70,7 @@ import type { LayoutQuery, LayoutReport } from './layout/report.ts';
 import { registerStorageGauges } from './metrics.ts';
 import { NodePlacement } from './placement.ts';
 import { StoragePolicy } from './policy.ts';
+import type { StorageServices } from './services.ts';
 import { type PauseRequest, type PauseResponse, SnapshotPause } from './snapshot-pause.ts';
 import { storageStatus } from './status.ts';
 import { checkQueueRules } from './stored/queue-rules.ts';
@@ -164,11 +164,7 @@ class NodeStorage implements InternalStorage {
     pins.inStores.set('manifest', (one) => !kept.ids.has(one.id) && isListed(one) && "the archive's next manifest");
     pins.inStores.set('lease', ({ instance }) => this.#isSpared(instance, options) && "the store's previous owner");
     this.#table = new TopicTable(options, policyFor(options.policy, options.engines));
-    this.#producerIds = new ProducerIds(
-      options.meta,
-      options.random,
-      () => this.services.mirrors.hasSources,
-    );
+    this.#producerIds = new ProducerIds(options.meta, options.random, () => this.services.mirrors.hasSources);
     this.#shards = new Shards(this.#environment, this.#table, () => this.#producerIds.next());
     this.placement = new NodePlacement(this.#environment, {
       table: this.#table,

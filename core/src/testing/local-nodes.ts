@@ -16,13 +16,16 @@ export class LocalNodes {
   of(node: number): Nodes {
     const services = this.#services.get(node) ?? new Map<string, Handler>();
     this.#services.set(node, services);
+    const serve: Nodes['serve'] = (service, handler) => {
+      if (services.has(service)) throw new StorageError('INVALID_ARGUMENT', `${service} is served already`);
+      services.set(service, handler);
+      return () => void services.delete(service);
+    };
     return {
       call: (to, service, request, options) => this.#call(node, to, service, request, options),
-      serve: (service, handler) => {
-        if (services.has(service)) throw new StorageError('INVALID_ARGUMENT', `${service} is served already`);
-        services.set(service, handler);
-        return () => void services.delete(service);
-      },
+      callWithParts: (to, service, parts, options) => this.#call(node, to, service, Buffer.concat(parts), options),
+      serve,
+      serveBorrowed: serve,
     };
   }
 

@@ -1,7 +1,7 @@
-import { servicesOf } from '../../src/storage/services.ts';
 import { systemClock } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
 import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
+import { servicesOf } from '../../src/storage/services.ts';
 import { at, committedOf } from './source-log.ts';
 import { openWorld } from './world.ts';
 

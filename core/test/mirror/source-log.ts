@@ -1,9 +1,9 @@
-import { servicesOf } from '../../src/storage/services.ts';
 import { decodeRecords, encodeBatch, forEachBatch, patchOffsetAndEpoch } from '@robustmq/core';
 import { isControl, isTransactional } from '@robustmq/core/internal/batch';
 import { writeCrc } from '../../src/batch/check.ts';
 import { viewOf } from '../../src/batch/header.ts';
 import { encodeEnd, endingOf } from '../../src/batch/transactions/control-batch.ts';
+import { servicesOf } from '../../src/storage/services.ts';
 
 export const ORIGIN = { source: 'old', clusterId: 'c', topicId: 'id' };
 

@@ -1,4 +1,3 @@
-import { servicesOf } from '../../src/storage/services.ts';
 import { encodeBatch } from '@robustmq/core';
 import { holdAnnotations } from '@robustmq/core/internal/settings';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -6,6 +5,7 @@ import { isPinned } from '../../src/shard/pins.ts';
 import { deleteSegment } from '../../src/shard/upkeep/deletion.ts';
 import { pinsOn } from '../../src/shard/upkeep/pinned.ts';
 import { relievePressure } from '../../src/shard/upkeep/pressure.ts';
+import { servicesOf } from '../../src/storage/services.ts';
 import { ArchiveWorld, MINUTE } from './archive-world.ts';
 
 const ACTIONS = ['expire', 'evict', 'unlink', 'compact', 'rewrite', 'move', 'delete'];

@@ -1,7 +1,7 @@
-import { servicesOf } from '../../src/storage/services.ts';
 import { encodeBatch, StorageError } from '@robustmq/core';
 import { holdAnnotations } from '@robustmq/core/internal/settings';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { servicesOf } from '../../src/storage/services.ts';
 import { ArchiveWorld } from './archive-world.ts';
 
 const DAY = 86_400_000;

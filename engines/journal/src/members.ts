@@ -131,11 +131,7 @@ export class Members {
         where: this.service,
       });
     const call: RemoteReplicaOptions['call'] = (service, parts, options) =>
-      this.#trackReachability(
-        node,
-        nodes.callWithParts?.(node, service, parts, options) ??
-          nodes.call(node, service, Buffer.concat(parts), options),
-      );
+      this.#trackReachability(node, nodes.callWithParts(node, service, parts, options));
     const port = new RemoteReplica({ call, service: this.service, signal: this.#closing.signal });
     this.#ports.set(node, port);
     return port;

@@ -117,8 +117,8 @@ export async function openOn(
     traits: ctx.traits ?? {},
     replaceAfterMs: settings.replaceAfterMs,
     hasCopies: async () => (await store.list({ prefix: '', limit: 1 })).length > 0,
-    registered: async () => (await ctx.registeredNodes?.()) ?? [],
-    isGone: async (other) => (await ctx.isGone?.(other)) ?? false,
+    registered: () => ctx.registeredNodes(),
+    isGone: (other) => ctx.isGone(other),
   });
   if (marker?.isCopy === true && nodes === undefined) {
     logger.warn({}, "the journal's directory is a copy: if it is a backup, the records written since are missing");

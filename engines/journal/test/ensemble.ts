@@ -48,7 +48,7 @@ async function openAll(ctx, network, members) {
     const dir = join(ctx.dir, `${node}`);
     await ctx.fs.mkdir(dir);
     const metrics = member === 0 ? ctx.metrics : noopMetrics;
-    return await network.open({ ...ctx, node, dir, traits, metrics, isGone: undefined }, member);
+    return await network.open({ ...ctx, node, dir, traits, metrics, isGone: async () => false }, member);
   };
   const opening = members.map(open);
   const opened = (await Promise.allSettled(opening)).flatMap(({ value }) => value ?? []);

@@ -55,6 +55,7 @@ export class Nodes {
       ...(!isAlone && { nodes: this.network.of(node) }),
       traits,
       markDirectory: (path) => openDirectoryMarker(path, { check: 'copies', clock }),
+      isGone: async () => false,
       registeredNodes: async () => [...this.draining].map((id) => ({ id, isUp: true, isDraining: true })),
       health: () => {},
       usage: () => {},

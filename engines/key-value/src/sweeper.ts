@@ -88,7 +88,7 @@ export class Sweeper {
   async #isUnused({ copy }: MarkerRow): Promise<boolean> {
     if (copy === undefined) return true;
     if (this.#table.laneOf(copy.node) === this.#table.laneOf(this.#ctx.node)) return !this.copying.has(copy.attempt);
-    return (await this.#ctx.isGone?.(copy.node)) === true;
+    return await this.#ctx.isGone(copy.node);
   }
 
   async #remove(key: number, { copy, maxChunkBytes }: MarkerRow, signal: AbortSignal): Promise<void> {

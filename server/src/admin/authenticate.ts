@@ -1,4 +1,10 @@
-import { type Access, isUnexpandedPassword, rulesOutdated, UNEXPANDED_PASSWORD, usersNotLoaded } from '@robustmq/broker-common/internal/access';
+import {
+  type Access,
+  isUnexpandedPassword,
+  rulesOutdated,
+  UNEXPANDED_PASSWORD,
+  usersNotLoaded,
+} from '@robustmq/broker-common/internal/access';
 import { certifiedName } from '@robustmq/broker-common/internal/net';
 import { type Principal, RobustError } from '@robustmq/core';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';

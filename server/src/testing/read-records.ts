@@ -1,7 +1,7 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { type QueueContents, QueueLookup } from '@robustmq/broker-common/internal/queue';
 import { RobustError, type Shard, type StorageAdapter, systemClock } from '@robustmq/core';
 import { Pace } from '@robustmq/core/internal/runtime';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { recordsIn } from '../features/records/record-lines.ts';
 import { type RecordJson, toJson } from '../features/records/record-to-json.ts';
 
@@ -15,8 +15,8 @@ export async function readRecords(storage: StorageAdapter, name: string, vhost?:
   const isTopic = vhost === undefined && storage.topic(name) !== undefined;
   const contents = isTopic
     ? name
-    : await servicesOf(storage).brokers
-        .get(QueueLookup)
+    : await servicesOf(storage)
+        .brokers.get(QueueLookup)
         ?.contentsOf(vhost ?? '/', name);
   const records: RecordJson[] = [];
   let bytes = 0;

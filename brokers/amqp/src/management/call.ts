@@ -8,7 +8,6 @@ import type {
   Operation,
   Resource,
 } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import { Pace } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import type { AmqpSettings } from '../settings.ts';
@@ -105,7 +104,7 @@ export class Call {
   }
 
   may(operation: Operation, resource: Resource = { type: 'cluster' }): boolean {
-    return wouldAllow(this.managed.ctx.authorizer, this.request.principal, operation, resource);
+    return this.managed.ctx.authorizer.wouldAllow(this.request.principal, operation, resource);
   }
 
   /** Whether the user may do a cluster-level operation, or has a tag that allows this use of it. */
@@ -124,7 +123,7 @@ export class Call {
 
   /** Writes the audit log entry for a completed cluster-level change. */
   changed(about: string): void {
-    this.managed.ctx.authorizer.changed?.(this.request.principal, 'alter', { type: 'cluster' }, about);
+    this.managed.ctx.authorizer.changed(this.request.principal, 'alter', { type: 'cluster' }, about);
   }
 
   /** Creates a virtual host unless it exists. @returns whether it was created */

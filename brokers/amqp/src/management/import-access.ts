@@ -87,8 +87,7 @@ async function conflictOf(
   row: UserRow | undefined,
 ): Promise<string | undefined> {
   if (name === 'guest') return undefined;
-  if (row === undefined)
-    return new Accounts(call).access.store.isRevoked(name) ? 'this name was revoked' : undefined;
+  if (row === undefined) return new Accounts(call).access.store.isRevoked(name) ? 'this name was revoked' : undefined;
   const isFromManagementApi = row.attributes?.amqp !== undefined;
   if (isFromManagementApi && (row.role === 'none' || row.role === 'admin') && !usersWithRules.has(name))
     return undefined;

@@ -1,4 +1,10 @@
-import { AmqpPermissions, type HostPermission, type PermissionsRow, type TopicPermission, Access } from '@robustmq/broker-common/internal/access';
+import {
+  Access,
+  type AmqpPermissions,
+  type HostPermission,
+  type PermissionsRow,
+  type TopicPermission,
+} from '@robustmq/broker-common/internal/access';
 import { permissionsIn, TranslatedPermissions } from '../stored/translated-permissions.ts';
 import { Accounts, type User } from './accounts.ts';
 import { badRequest, type Call } from './call.ts';

@@ -1,5 +1,5 @@
 import { deliveredRecordOf, type OnOmitted, omissionsIn } from '@robustmq/broker-common/internal/log';
-import { type RecordHeader, type Shard, type StoredRecord, type StorageAdapter } from '@robustmq/core';
+import type { RecordHeader, Shard, StorageAdapter, StoredRecord } from '@robustmq/core';
 import type { RecordCursor } from '@robustmq/core/internal/batch';
 import { expiresAt } from '@robustmq/core/internal/broker';
 import { type Message, tableSizeInMemory } from '../model/message.ts';

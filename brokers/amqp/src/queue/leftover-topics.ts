@@ -1,11 +1,12 @@
 /** Deletes the topic of a deleted queue once its records are no longer needed: with the queue if possible, or later. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { endOfTopic, LEFTOVER_ANNOTATION } from '@robustmq/broker-common/internal/topics';
 import { type BrokerContext, isStorageError, type Topic } from '@robustmq/core';
 import { lagFrom } from '@robustmq/core/internal/broker';
 import { Backoff, Semaphore, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import { type DeleteOptions, getTopicHold } from '@robustmq/core/internal/settings';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { firstOwed } from './trimming.ts';
 
 /** How long the deletion of a queue waits for the topic's shards and readers. Without an answer, the topic stays. */

@@ -1,7 +1,8 @@
 /** Reports the AMQP queues and streams of this node to operators. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import { mergeByAge, peekShards, type QueueContents, QueueLookup } from '@robustmq/broker-common/internal/queue';
 import type { QueueKey, QueueReport, QueueSource, ReadyMessage, Topic, UnreadRange } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import { toRecord } from '../record/record.ts';
 import { isReplyQueue } from '../topology/reply-names.ts';

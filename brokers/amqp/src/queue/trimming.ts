@@ -1,8 +1,9 @@
 /** Removes the messages that a queue has finished from its topic, as far as the topic's other readers allow. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import { CREATED_FOR_ANNOTATION, SHARED_TOPIC, shouldBeShared } from '@robustmq/broker-common/internal/topics';
 import type { Shard, StorageAdapter, Topic } from '@robustmq/core';
 import { isRetentionWritten } from '@robustmq/core/internal/settings';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { resetsOf } from '../stored/replaced-settings.ts';
 import type { QueueSpec } from './spec.ts';
 import { isCreatedFor, moveHold } from './topic-claim.ts';

@@ -1,6 +1,11 @@
-import { AmqpPermissions, type AmqpResource, type AmqpTarget, type TaggedResource, Access } from '@robustmq/broker-common/internal/access';
+import {
+  Access,
+  type AmqpPermissions,
+  type AmqpResource,
+  type AmqpTarget,
+  type TaggedResource,
+} from '@robustmq/broker-common/internal/access';
 import type { BrokerContext, Operation, Principal, Resource } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import { AmqpError } from '../errors.ts';
 import type { KnownExchange, KnownHost } from './catalog.ts';
 import { describeResource, type Kind, vhostDeletedError } from './refusals.ts';
@@ -45,11 +50,11 @@ export class ClientContext {
   }
 
   get mayImpersonate(): boolean {
-    return this.#permissions !== undefined && wouldAllow(this.ctx.authorizer, this.principal, 'write', IMPERSONATION);
+    return this.#permissions !== undefined && this.ctx.authorizer.wouldAllow(this.principal, 'write', IMPERSONATION);
   }
 
   may(operation: Operation, kind: Subject, name: string): boolean {
-    return wouldAllow(this.ctx.authorizer, this.principal, operation, this.#resourceOf(kind, name));
+    return this.ctx.authorizer.wouldAllow(this.principal, operation, this.#resourceOf(kind, name));
   }
 
   /** Decides on the queues that a message reaches. Rules must allow each queue, and a permission only the exchange. */
@@ -58,7 +63,7 @@ export class ClientContext {
   }
 
   readonly #mayWrite = (resource: Resource): boolean =>
-    wouldAllow(this.ctx.authorizer, this.principal, 'write', resource);
+    this.ctx.authorizer.wouldAllow(this.principal, 'write', resource);
 
   /** Pass `resource` if it is already known. @throws ACCESS_REFUSED */
   allow(operation: Operation, kind: Subject, name: string, resource: Resource = this.#resourceOf(kind, name)): void {
@@ -113,8 +118,8 @@ export class ClientContext {
   /** Writes the audit log entry for a completed change. */
   changed(operation: Operation, kind: Kind, name: string, details = ''): Promise<void> | undefined {
     const about = `AMQP ${describeResource(kind, name, this.vhost)}${details}`;
-    this.ctx.authorizer.changed?.(this.principal, operation, this.#resourceOf(kind, name), about);
-    return this.ctx.authorizer.auditSynced?.();
+    this.ctx.authorizer.changed(this.principal, operation, this.#resourceOf(kind, name), about);
+    return this.ctx.authorizer.auditSynced();
   }
 
   refusal(subject: Subject, name: string, missing?: Operation): AmqpError {

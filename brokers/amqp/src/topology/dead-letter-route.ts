@@ -1,4 +1,4 @@
-import { type AmqpAuthor, Access } from '@robustmq/broker-common/internal/access';
+import { Access, type AmqpAuthor } from '@robustmq/broker-common/internal/access';
 import type { Steps } from '@robustmq/broker-common/internal/net';
 import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
 import type { BrokerContext } from '@robustmq/core';

@@ -1,4 +1,4 @@
-import { type AmqpAuthor, Access } from '@robustmq/broker-common/internal/access';
+import { Access, type AmqpAuthor } from '@robustmq/broker-common/internal/access';
 import type { Publish } from '@robustmq/broker-common/internal/state';
 import {
   type BrokerContext,
@@ -9,7 +9,6 @@ import {
   type Principal,
   type Timer,
 } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import { type MemoryShare, openShare } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import { type Message, sizeInMemory } from '../model/message.ts';
@@ -161,7 +160,7 @@ export class Delays {
   #mayDeliver({ identity, resource }: KnownQueue, { exchange }: Message, sender: Principal): boolean {
     const first = this.#catalog.resourceOf(identity.vhost, 'exchange', exchange || 'amq.default');
     const needed = identity.exclusive ? first : through(first, resource);
-    return wouldAllow(this.#ctx.authorizer, sender, 'write', needed);
+    return this.#ctx.authorizer.wouldAllow(sender, 'write', needed);
   }
 
   #addOverdue(id: string, change: number): void {

@@ -1,9 +1,14 @@
 /** Permission checks that are not tied to a single client operation. */
 
-import { type AmqpAuthor, type AmqpResource, type AmqpTarget, storedPrincipal, Access } from '@robustmq/broker-common/internal/access';
+import {
+  Access,
+  type AmqpAuthor,
+  type AmqpResource,
+  type AmqpTarget,
+  storedPrincipal,
+} from '@robustmq/broker-common/internal/access';
 import { DERIVED_PREFIX } from '@robustmq/broker-common/internal/topics';
 import type { BrokerContext, Operation, Principal, Resource } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import type { QueueDeclaration } from '../model/port.ts';
 import type { QueueStore } from '../model/stored-queue.ts';
 import { DEFAULT_HOST } from './catalog.ts';
@@ -29,7 +34,7 @@ export function hasRightsIn(
   vhost: string,
 ): boolean {
   const mayUse = (name: string, operations = OPERATIONS): boolean =>
-    operations.some((operation) => wouldAllow(ctx.authorizer, principal, operation, { type: 'topic', name }));
+    operations.some((operation) => ctx.authorizer.wouldAllow(principal, operation, { type: 'topic', name }));
   const any = store.topicOf(vhost, ANY_NAME);
   if (mayUse(any)) return true;
   if (Access.of(ctx.accessControl)?.store.amqp.get(principal.name)?.in(vhost) !== undefined) {
@@ -38,7 +43,7 @@ export function hasRightsIn(
       name: any,
       amqp: { vhost, name: ANY_NAME, topic: any, needs: 'vhost' },
     };
-    if (wouldAllow(ctx.authorizer, principal, 'describe', host)) return true;
+    if (ctx.authorizer.wouldAllow(principal, 'describe', host)) return true;
   }
   const prefix = store.topicOf(vhost, DERIVED_PREFIX).slice(0, -DERIVED_PREFIX.length);
   for (const { effect, user, operation, resource, name } of ctx.accessControl?.rules() ?? []) {

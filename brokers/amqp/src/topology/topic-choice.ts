@@ -1,7 +1,6 @@
 import { Access } from '@robustmq/broker-common/internal/access';
 import { holdsEarlyDeadLetters } from '@robustmq/broker-common/internal/queue';
 import { mayReadAndWrite } from '@robustmq/broker-common/internal/topics';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import type { TopicChoice } from '../model/stored-queue.ts';
 import { restoredStarts } from '../queue/topic-claim.ts';
 import { separateTopicNameOf } from '../queue/topics.ts';
@@ -46,7 +45,7 @@ function needsSeparateTopic(client: ClientContext, name: string, imported: Impor
   const topic = { type: 'topic', name } as const;
   if (topology.store.isForeignTopic(name)) {
     // only a rule or a role allows a queue on a foreign topic
-    if (!wouldAllow(ctx.authorizer, principal, 'create', topic)) return true;
+    if (!ctx.authorizer.wouldAllow(principal, 'create', topic)) return true;
     return imported?.isAmqpOnly === true && topology.store.leavesQueueName(name);
   }
   return imported?.isAmqpOnly || (client.hasPermission && !mayReadAndWrite(ctx.authorizer, principal, topic));
@@ -63,7 +62,7 @@ function isDeniedEarlyLetters({ ctx: { storage, accessControl }, principal }: Cl
 /** Only rules and roles apply to a topic, as opposed to a queue. */
 function mayUse({ ctx: { authorizer }, principal }: ClientContext, name: string): boolean {
   const topic = { type: 'topic', name } as const;
-  return wouldAllow(authorizer, principal, 'create', topic) && mayReadAndWrite(authorizer, principal, topic);
+  return authorizer.wouldAllow(principal, 'create', topic) && mayReadAndWrite(authorizer, principal, topic);
 }
 
 function isRestored({ ctx }: ClientContext, name: string): boolean {

@@ -21,8 +21,7 @@ async function withReader(kind, earlierSettings?) {
     if (reader.isDown) throw new Error('the reader is down');
     return questions.map(({ topic, shard }) => ({ topicId: topic.id, shard, reader: 'other', from: reader.from }));
   };
-  servicesOf(storage).readers
-    .register('other', { ...kind, claims });
+  servicesOf(storage).readers.register('other', { ...kind, claims });
   await clock.run(q.putAll('abc'));
   for (let at = 0; at < 3; at++) (await clock.run(q.get())).settle('ack');
   const startAfter = async (ms) => {

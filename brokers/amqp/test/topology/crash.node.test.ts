@@ -1,4 +1,5 @@
 import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { fakeAuthorizer } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { AmqpError } from '../../src/errors.ts';
@@ -32,7 +33,7 @@ async function open(meta, topics, step = (write) => write()) {
     metrics: noopMetrics,
     node: { id: 1 },
     storage: { topic: () => undefined },
-    authorizer: { authorize: () => true },
+    authorizer: fakeAuthorizer(),
     meta: {
       ...Object.fromEntries(['get', 'list', 'watch'].map((name) => [name, meta[name].bind(meta)])),
       commit: (mutation) => step(() => meta.commit(mutation)),

@@ -23,10 +23,10 @@ import { isAmqpResource } from './amqp/resource.ts';
 import { auditEventOf } from './audit-event.ts';
 import { Logins } from './logins.ts';
 import { hasMqttRights } from './mqtt-rights.ts';
-import { PasswordChecks } from './password-checks.ts';
+import type { PasswordChecks } from './password-checks.ts';
 import type { UserRow } from './rows.ts';
 import type { Rule, Verdict } from './rules.ts';
-import { PasswordRevocations } from './stored/password-revocations.ts';
+import type { PasswordRevocations } from './stored/password-revocations.ts';
 import type { ImportedUser, ImportOptions, UserImportResult } from './user-import.ts';
 import { ANONYMOUS_NAME } from './user-name.ts';
 

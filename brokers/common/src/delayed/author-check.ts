@@ -58,7 +58,7 @@ export class AuthorCheck {
     const { author, topic, topicId } = address;
     if ((topicId === undefined ? storage.topic(topic) : storage.topicById(topicId)) === undefined) return false;
     if (author === undefined || authorizer === undefined) return false;
-    return !(authorizer.wouldAllow?.(author, 'write', resourceOf(address)) ?? this.isAllowed(address));
+    return !authorizer.wouldAllow(author, 'write', resourceOf(address));
   }
 }
 

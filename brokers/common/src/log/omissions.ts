@@ -1,5 +1,5 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import type { Shard, StorageAdapter } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 
 export const OMISSIONS = {
   batch: 'batches were skipped because they cannot be decoded, or exceed 64 MiB when decompressed',

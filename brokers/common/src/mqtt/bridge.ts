@@ -1,5 +1,5 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import type { Principal, StorageAdapter, StorageError } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { AmqpAuthor } from '../access/amqp/resource.ts';
 import type { Publish } from '../state/machine.ts';
 import type { Message } from './message/message.ts';

@@ -130,7 +130,7 @@ export class ProtocolConnection implements ProtocolClient {
     if (principal === undefined) throw new RobustError('NOT_AUTHORIZED', 'the login was refused');
     this.#principal = principal;
     this.#clientId = client.clientId;
-    this.#meter = this.#ctx.authenticator?.meter?.(principal, client);
+    this.#meter = this.#ctx.authenticator?.meter(principal, client);
     this.recheck();
     this.#requireLogin();
   }
@@ -230,7 +230,7 @@ export class ProtocolConnection implements ProtocolClient {
       const delayMs = Math.max(1, Math.min(principal.until - clock.wall(), EXPIRY_CHECK_MS));
       this.#timer = clock.timer(delayMs, () => this.recheck());
     }
-    if (authenticator?.isValid?.(principal) === false) this.close('the login is no longer valid');
+    if (authenticator?.isValid(principal) === false) this.close('the login is no longer valid');
     try {
       for (const subscription of this.#subscriptions.values()) {
         requirePermission(this.#ctx, principal, 'read', subscription.name);

@@ -42,8 +42,7 @@ export async function topicToFollow(ctx: BrokerContext, principal: Principal, gi
   const { authorizer, storage } = ctx;
   const name = topicInTenant(principal, given);
   const resource = { type: 'topic', name } as const;
-  const allows = (authorizer.wouldAllow ?? authorizer.authorize).bind(authorizer);
-  if (storage.topic(name) !== undefined || allows(principal, 'create', resource))
+  if (storage.topic(name) !== undefined || authorizer.wouldAllow(principal, 'create', resource))
     try {
       return (await topicToUse(ctx, principal, 'read', given)).name;
     } catch (error) {

@@ -3,7 +3,6 @@
  * a setting from the configuration or from an anonymous client.
  */
 import { type Authorizer, type Operation, type Principal, RobustError, type Topic } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import { storedPrincipal } from '../access/stored-principal.ts';
 import { ANONYMOUS } from '../topics/tenancy.ts';
 
@@ -21,7 +20,7 @@ export function hasDeadLetterAuthor(topic: Topic): boolean {
 
 export function mayDeadLetterAuthor(authorizer: Authorizer, topic: Topic, operation: Operation, name: string): boolean {
   const stored = topic.annotations?.[ANNOTATION];
-  return stored === undefined || wouldAllow(authorizer, JSON.parse(stored), operation, { type: 'topic', name });
+  return stored === undefined || authorizer.wouldAllow(JSON.parse(stored), operation, { type: 'topic', name });
 }
 
 /**

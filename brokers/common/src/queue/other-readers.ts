@@ -1,9 +1,10 @@
 /** Whether a dead letter that is appended to its topic again would reach more than the reader that failed on it. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import { type Clock, type Shard, type StorageAdapter, StorageError, type StoredRecord } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { getTopicHold } from '@robustmq/core/internal/settings';
 import { readerOwed } from '@robustmq/core/internal/shard';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { endOfTopic } from '../topics/queue-topics.ts';
 import type { History } from './dead-letter.ts';
 

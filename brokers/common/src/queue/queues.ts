@@ -1,8 +1,8 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { createHash } from 'node:crypto';
 import { type QueueSource, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
 import { LateReads } from '@robustmq/core/internal/cluster';
 import { Loop, Pace } from '@robustmq/core/internal/runtime';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { startAfterRestore } from '@robustmq/core/internal/topics';
 import type { SkippingRead } from '../log/read-shard.ts';
 import { openWhenUsed } from '../state/open-when-used.ts';

@@ -1,4 +1,3 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import {
   type CheckedRecord,
   type Counter,
@@ -10,8 +9,9 @@ import {
   StorageError,
   type Topic,
 } from '@robustmq/core';
-import { SchemaCopies } from '@robustmq/core/internal/archive';
+import type { SchemaCopies } from '@robustmq/core/internal/archive';
 import { SchemaMismatch } from '@robustmq/core/internal/broker';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { Lazy } from '../state/lazy.ts';
 import type { SchemaRegistry } from './registry.ts';
 import type { StoreOptions } from './store.ts';

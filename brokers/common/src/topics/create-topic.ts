@@ -61,7 +61,7 @@ export async function autoCreateTopic(
 export function reportAutoCreated(authorizer: Authorizer, principal: Principal, topic: Topic): Topic {
   if (reported.has(topic)) return topic;
   reported.add(topic);
-  authorizer.changed?.(principal, 'create', { type: 'topic', name: topic.name }, 'created on first use');
+  authorizer.changed(principal, 'create', { type: 'topic', name: topic.name }, 'created on first use');
   return topic;
 }
 

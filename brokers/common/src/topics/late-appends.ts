@@ -1,5 +1,5 @@
 /** Delayed messages and dead letters are appended long after they were routed, maybe under other MQTT mappings. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import {
   type RecordToWrite,
   RobustError,
@@ -8,6 +8,7 @@ import {
   type StoredRecord,
   type Topic,
 } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { runsMqtt } from './configured-topics.ts';
 
 export type UndatedRecord = Omit<RecordToWrite, 'timestamp'>;
@@ -84,7 +85,9 @@ export async function requireName(
 }
 
 function routersOf(storage: StorageAdapter): LateRouters {
-  return servicesOf(storage).brokers.get(LateRouters) ?? servicesOf(storage).brokers.set(LateRouters, new LateRouters());
+  return (
+    servicesOf(storage).brokers.get(LateRouters) ?? servicesOf(storage).brokers.set(LateRouters, new LateRouters())
+  );
 }
 
 /** Waits while the node's MQTT broker is opening. */

@@ -4,7 +4,6 @@
  */
 import type { Authorizer, Principal, Resource, Topic } from '@robustmq/core';
 import { NO_MQTT_NAME } from '@robustmq/core/internal/archive';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 
 /** In the name of an AMQP queue's separate topic, a hash replaces the rest of a longer queue name. */
 export const MAX_SEPARATE_NAME_LENGTH = 216;
@@ -38,5 +37,5 @@ export function leavesMqttName({ annotations }: Pick<Topic, 'annotations'>): boo
 }
 
 export function mayReadAndWrite(authorizer: Authorizer, principal: Principal, resource: Resource): boolean {
-  return wouldAllow(authorizer, principal, 'read', resource) && wouldAllow(authorizer, principal, 'write', resource);
+  return authorizer.wouldAllow(principal, 'read', resource) && authorizer.wouldAllow(principal, 'write', resource);
 }

@@ -1,5 +1,6 @@
 import { encodeBatch, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { Pace } from '@robustmq/core/internal/runtime';
+import { fakeAuthorizer } from '@robustmq/core/internal/testing';
 import { afterEach, expect, test, vi } from 'vitest';
 import { DelayedMessages } from '../../src/delayed/delayed-messages.ts';
 import { RecordReader } from '../../src/log/records-in.ts';
@@ -145,7 +146,7 @@ test('a repeating message is delivered once for all missed occurrences, and keep
 test('messages of an unauthorized user are held, even after a crash, and delivered once when permission returns', async () => {
   const world = new World();
   let isAllowed = false;
-  const authorizer = { authorize: vi.fn(() => isAllowed), wouldAllow: () => isAllowed };
+  const authorizer = { ...fakeAuthorizer(), authorize: vi.fn(() => isAllowed), wouldAllow: () => isAllowed };
   const first = await start(world, { authorizer });
   const author = { name: 'ann', tenant: 'default' };
   const count = 12_000; // more messages than one tick releases

@@ -1,6 +1,6 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { filteredName, topicInTenant } from '@robustmq/broker-common/internal/topics';
 import type { Topic } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, NO_RESPONSE, type RequestContext } from '../api/api.ts';
 import { authorizedOperations } from '../api/authorized-operations.ts';
 import { autoCreate } from '../api/changes.ts';
@@ -76,8 +76,8 @@ async function findOrCreate(ref: TopicRef, request: Request, context: RequestCon
   if (name === OFFSETS_TOPIC) return request.allowAutoTopicCreation ? createOffsetsTopic(ref, context) : found;
   if (!request.allowAutoTopicCreation) return explainMissing(name, found, context);
   // Java's producer retries other errors until its timeout, although a mirror would refuse its records too
-const { mirrors } = servicesOf(services.storage);
-if (mirrors.reservedFor(topicInTenant(principal, name)) !== undefined && !isConsumer(context))
+  const { mirrors } = servicesOf(services.storage);
+  if (mirrors.reservedFor(topicInTenant(principal, name)) !== undefined && !isConsumer(context))
     return failure('INVALID_TOPIC_EXCEPTION', `the name ${name} is reserved for a mirror`);
   if (!services.authorizer.authorize(principal, 'create', { type: 'topic', name })) return found;
   if (collidingTopic(name, context) !== undefined) return found;

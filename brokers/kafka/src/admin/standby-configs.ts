@@ -1,10 +1,10 @@
 /** The configs that only a mirror is told: what a standby cluster needs, and Kafka has no name for. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import { leavesMqttName } from '@robustmq/broker-common/internal/topics';
 import type { Topic } from '@robustmq/core';
 import { claimAnnotations, NO_MQTT_NAME } from '@robustmq/core/internal/archive';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import { getTopicHold, holdAnnotations, isHeldByQueue, valueAt } from '@robustmq/core/internal/settings';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { RequestContext } from '../api/api.ts';
 import { MIRROR_CLIENT_ID } from '../fetch/for-mirror.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
@@ -46,7 +46,7 @@ const MAX_HELD_SHARDS = 1000;
 
 export function standbyConfigs(topic: Topic, context: RequestContext): ShownConfig[] {
   const mayRead = () =>
-    wouldAllow(context.services.authorizer, context.principal, 'read', { type: 'topic', name: topic.name });
+    context.services.authorizer.wouldAllow(context.principal, 'read', { type: 'topic', name: topic.name });
   // an annotation names the user who set the dead-letter topic
   if (!isTrustedMirror(context) || !mayRead())
     return context.clientId === MIRROR_CLIENT_ID && isHeldByQueue(topic) ? [config(QUEUE_CONFIG, 'true')] : [];
@@ -57,8 +57,9 @@ export function standbyConfigs(topic: Topic, context: RequestContext): ShownConf
     return config(SETTING_PREFIX + path, JSON.stringify(value));
   });
   const annotations = Object.entries(annotationsOf(topic));
-  const rule = Object.entries(servicesOf(context.services.storage).mirrors.overriddenRule(topic)).flatMap(([path, value]) =>
-    value === undefined || STORAGE.test(path) ? [] : config(RULE_PREFIX + path, JSON.stringify(value)),
+  const rule = Object.entries(servicesOf(context.services.storage).mirrors.overriddenRule(topic)).flatMap(
+    ([path, value]) =>
+      value === undefined || STORAGE.test(path) ? [] : config(RULE_PREFIX + path, JSON.stringify(value)),
   );
   return [...settings, ...rule, ...annotations.map(([name, value]) => config(ANNOTATION_PREFIX + name, String(value)))];
 }
@@ -74,7 +75,7 @@ export async function uncopiedStateConfigs(context: RequestContext): Promise<Sho
 }
 
 export function isTrustedMirror({ clientId, services, principal }: RequestContext): boolean {
-  return clientId === MIRROR_CLIENT_ID && wouldAllow(services.authorizer, principal, 'describe', { type: 'cluster' });
+  return clientId === MIRROR_CLIENT_ID && services.authorizer.wouldAllow(principal, 'describe', { type: 'cluster' });
 }
 
 function annotationsOf(topic: Topic): Readonly<Record<string, string | null>> {

@@ -1,10 +1,9 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { CatchAllNames } from '@robustmq/broker-common/internal/topics';
 import type { Operation, Topic } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import { selects } from '@robustmq/core/internal/mirror';
 import { errorMessage } from '@robustmq/core/internal/runtime';
 import { getTopicHold, queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from '@robustmq/core/internal/settings';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { RequestContext } from '../api/api.ts';
 import { logOf } from '../mirror/compare/partition.ts';
 import { findTopicState, floorsOf, QUEUES, STATE_RECORDS, type TopicState } from '../mirror/compare/topic-state.ts';
@@ -86,5 +85,5 @@ async function stateIn(internalTopic: string, topics: readonly Topic[], context:
 }
 
 function may({ services, principal }: RequestContext, operation: Operation, name: string): boolean {
-  return wouldAllow(services.authorizer, principal, operation, { type: 'topic', name });
+  return services.authorizer.wouldAllow(principal, operation, { type: 'topic', name });
 }

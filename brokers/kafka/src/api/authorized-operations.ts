@@ -1,5 +1,4 @@
 import type { Operation, Resource, Topic } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import { clientName } from '../tenant.ts';
 import type { RequestContext } from './api.ts';
 
@@ -33,7 +32,7 @@ export function authorizedOperations(
 ): number {
   const may = (bit: number): boolean => {
     const operation = OPERATIONS.get(bit);
-    return operation !== undefined && wouldAllow(services.authorizer, principal, operation, resource);
+    return operation !== undefined && services.authorizer.wouldAllow(principal, operation, resource);
   };
   return BITS[resource.type].filter(may).reduce((bits, bit) => bits | (1 << bit), 0);
 }
@@ -42,5 +41,5 @@ export function authorizedOperations(
 export function visibleName({ services, principal }: RequestContext, topic: Topic): string | undefined {
   const name = clientName(principal, topic);
   if (name === undefined) return undefined;
-  return wouldAllow(services.authorizer, principal, 'describe', { type: 'topic', name }) ? name : undefined;
+  return services.authorizer.wouldAllow(principal, 'describe', { type: 'topic', name }) ? name : undefined;
 }

@@ -11,7 +11,7 @@ export function reportChange(
   details?: unknown,
 ): void {
   const about = details === undefined ? api : `${api} ${JSON.stringify(details)}`;
-  context.services.authorizer.changed?.(context.principal, operation, resource, about);
+  context.services.authorizer.changed(context.principal, operation, resource, about);
   context.hasAuditLines = true;
 }
 

@@ -1,7 +1,7 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { type HostOptions, openWhenUsed, StateHost } from '@robustmq/broker-common/internal/state';
 import type { Timer } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import type { GroupCommand } from '../groups/commands.ts';
 import { groupMachine } from '../groups/group-machine.ts';

@@ -1,6 +1,5 @@
 import type { StateHost } from '@robustmq/broker-common/internal/state';
 import { type Operation, RobustError } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import type { RequestContext } from '../api/api.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';
 import { validateId } from '../coordinator/records.ts';
@@ -18,7 +17,7 @@ export function groupFor(
 ): { readonly id: string; readonly user: GroupUser } | KafkaFailure {
   const { services, principal } = context;
   const may = (affectsOthers: boolean): boolean =>
-    wouldAllow(services.authorizer, principal, operation, { type: 'group', name, affectsOthers });
+    services.authorizer.wouldAllow(principal, operation, { type: 'group', name, affectsOthers });
   // only the coordinator knows whose group it is
   const isConfined = operation === 'read' && !may(true) && may(false);
   const refused = isConfined ? undefined : groupRefusal(context, operation, name);

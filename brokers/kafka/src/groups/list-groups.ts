@@ -1,4 +1,3 @@
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';
@@ -20,12 +19,12 @@ export const listGroups: Api = defineApi(listGroupsSchema, async ({ statesFilter
     services.metrics.error(groups.code);
     return { errorCode: groups.code, groups: [] };
   }
-  const mayListAll = wouldAllow(services.authorizer, principal, 'describe', { type: 'cluster' });
+  const mayListAll = services.authorizer.wouldAllow(principal, 'describe', { type: 'cluster' });
   const isShown = ({ group, phase, groupType }: TypedGroup): boolean => {
     const name = clientGroup(principal, group);
     if (name === undefined || !matchesFilter(statesFilter, phase) || !matchesFilter(typesFilter, groupType))
       return false;
-    return mayListAll || wouldAllow(services.authorizer, principal, 'describe', { type: 'group', name });
+    return mayListAll || services.authorizer.wouldAllow(principal, 'describe', { type: 'group', name });
   };
   return {
     errorCode: ERRORS.NONE,

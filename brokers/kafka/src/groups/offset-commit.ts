@@ -1,5 +1,4 @@
 import type { Operation } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { byName, isFailure } from '../api/partition.ts';
@@ -95,7 +94,7 @@ export async function commitOffsets(
 /** An operator's reset leaves the group to its owner. */
 function isOperator(name: string, { services, principal }: RequestContext): boolean {
   const may = (operation: Operation): boolean =>
-    wouldAllow(services.authorizer, principal, operation, { type: 'group', name });
+    services.authorizer.wouldAllow(principal, operation, { type: 'group', name });
   return may('alter') && may('read');
 }
 

@@ -1,7 +1,7 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { type Clock, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { SourceConfig } from '@robustmq/core/internal/settings';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { Coordinators } from '../coordinator/coordinators.ts';
 import { validateId } from '../coordinator/records.ts';
 import type { ErrorName } from '../error-codes.ts';

@@ -1,8 +1,8 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { setMaxListeners } from 'node:events';
 import { type Metrics, StorageError, type Topic } from '@robustmq/core';
 import { registerPools } from '@robustmq/core/internal/runtime';
 import type { SourceConfig } from '@robustmq/core/internal/settings';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { Comparer } from './compare/comparer.ts';
 import { summarize } from './compare/summary.ts';
 import { type MirrorContext, mirroredTopic } from './context.ts';

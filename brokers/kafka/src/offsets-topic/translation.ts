@@ -8,7 +8,6 @@ import type { StateRecord } from '@robustmq/broker-common/internal/state';
 import { filteredName } from '@robustmq/broker-common/internal/topics';
 import { encodeBatch, patchOffsetAndEpoch, type RecordToWrite } from '@robustmq/core';
 import type { RecordCursor } from '@robustmq/core/internal/batch';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import type { RequestContext } from '../api/api.ts';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import type { BatchMapper } from '../filtered/topic-view.ts';
@@ -124,7 +123,7 @@ export class OffsetsTranslation implements BatchMapper {
   /** Checks the permission without an audit entry, because omitting a record is not a refused request. */
   #wouldAllow(type: 'group' | 'topic', name: string): boolean {
     const { services, principal } = this.#context;
-    return wouldAllow(services.authorizer, principal, 'describe', { type, name });
+    return services.authorizer.wouldAllow(principal, 'describe', { type, name });
   }
 }
 

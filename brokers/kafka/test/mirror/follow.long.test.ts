@@ -1,4 +1,5 @@
 import { encodeBatch, StorageError } from '@robustmq/core';
+import { fakeAuthorizer } from '@robustmq/core/internal/testing';
 import { expect, test, vi } from 'vitest';
 import { DEFAULTS } from '../../../../core/test/storage/harness.ts';
 import { freePort } from '../../../../test/support/free-port.ts';
@@ -99,7 +100,7 @@ test('copying continues after a restart of either side, and after a failed write
 
 test('a topic whose right is withdrawn waits for it, and delays no other', async () => {
   let denied = '';
-  const authorizer = { authorize: (_user, _operation, { name }) => name !== denied };
+  const authorizer = fakeAuthorizer((_user, _operation, { name }) => name !== denied);
   const { source, mirror } = await following({ context: { authorizer } });
   denied = 't';
   await source.write('t', ['d']);

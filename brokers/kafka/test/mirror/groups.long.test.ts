@@ -1,5 +1,5 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { systemClock, systemRandom } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { SourceClient } from '../../src/mirror/client/source-client.ts';
 import { copyPositions } from '../../src/mirror/groups.ts';

@@ -1,3 +1,4 @@
+import { fakeAuthorizer } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { at, committedOf } from '../../../../core/test/mirror/source-log.ts';
 import { commitOffsets } from '../../../../test/support/commit-offsets.ts';
@@ -123,7 +124,7 @@ test('a source that has other records at copied offsets is reported, although it
 
 test('a promoted source passes a dry run unless it has an undecided late record, or hides the topic', async () => {
   let isHidden = false;
-  const authorizer = { authorize: (_, __, { name }) => !isHidden || name !== 't' };
+  const authorizer = fakeAuthorizer((_, __, { name }) => !isHidden || name !== 't');
   const { source, mirror } = await following({ context: { authorizer } });
   await mirror.promote(['t']);
   await source.shard('t').append([transactional(1, 'late')]);
@@ -162,7 +163,7 @@ test('a failover names a mirror that had stopped, and so does the status when th
 
 test('late records stay reported while the source hides the topic', async () => {
   let refusals = -1;
-  const authorizer = { authorize: (_, __, { name }) => name !== 't' || refusals < 0 || ++refusals < 0 };
+  const authorizer = fakeAuthorizer((_, __, { name }) => name !== 't' || refusals < 0 || ++refusals < 0);
   const { source, mirror } = await following({ context: { authorizer } });
   await mirror.promote(['t']);
   await source.write('t', ['late']);

@@ -1,6 +1,7 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { systemClock } from '@robustmq/core';
 import { getTopicHold, holdAnnotations } from '@robustmq/core/internal/settings';
+import { servicesOf } from '@robustmq/core/internal/storage';
+import { fakeAuthorizer } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { upkeep } from '../../../../core/src/shard/upkeep/upkeep.ts';
 import { batch } from '../../../../core/test/storage/harness.ts';
@@ -93,7 +94,7 @@ test("a queue's mirror keeps what waits, and drops what the source has finished"
 });
 
 test('a source that does not tell its settings is named, and its queues are inferred', async () => {
-  const authorizer = { authorize: (_, operation, { type }) => type !== 'cluster' || operation !== 'describe' };
+  const authorizer = fakeAuthorizer((_, operation, { type }) => type !== 'cluster' || operation !== 'describe');
   const { source, target, mirror } = await following({ context: { authorizer } });
   await source.storage.alterTopic('t', { retention: { ms: -1, bytes: -1 }, messageTtlMs: -1, deadLetterTopic: 'd' });
   await expect.poll(() => getTopicHold(target.storage.topic('t'))?.isRestored).toBe(true);
@@ -119,7 +120,11 @@ test.each([
   };
   const configs = Object.entries({ ...ordinary, [name]: value }).map(([name, value]) => ({ name, value }));
   const described = { shards: 1, settings: settingsOf(configs), details: detailsOf(configs) };
-  const topic = await servicesOf(storage).mirrors.create('t', { source: 'old', clusterId: 'c', topicId: '' }, described);
+  const topic = await servicesOf(storage).mirrors.create(
+    't',
+    { source: 'old', clusterId: 'c', topicId: '' },
+    described,
+  );
   const differences = (of) => settingsNotTaken(configs, of).filter(({ isDifference }) => isDifference);
   expect(differences(topic)).toMatchObject([{ name }]);
   const inherited = settingsNotTaken(

@@ -1,5 +1,5 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { StorageError } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { expect, test, vi } from 'vitest';
 import { following, Side, startMirror } from './sides.ts';
 
@@ -144,7 +144,10 @@ test('a batch that the engine refuses stops the mirror in front of it', async ()
 
 test('a stopped mirror is promoted only by force', async () => {
   const { target, mirror } = await following();
-  await servicesOf(target.storage).mirrors.stop(target.storage.topic('t'), { cause: 'restored', message: 'from a snapshot' });
+  await servicesOf(target.storage).mirrors.stop(target.storage.topic('t'), {
+    cause: 'restored',
+    message: 'from a snapshot',
+  });
   await expect(mirror.promote(['t'])).rejects.toThrow('has stopped: from a snapshot');
   expect(await mirror.promote(['t'], { force: true })).toEqual([{ topic: 't', ends: [3] }]);
 });

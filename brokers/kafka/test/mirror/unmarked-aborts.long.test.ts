@@ -1,5 +1,5 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { StorageError } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { expect, test, vi } from 'vitest';
 import { at, committedOf, marker, mirrorOn } from '../../../../core/test/mirror/source-log.ts';
 import { Side, startMirror, transactional } from './sides.ts';

@@ -1,4 +1,5 @@
 import { decodeRecords, type QuotaUse, type Storage, systemClock } from '@robustmq/core';
+import { fakeAuthenticator } from '@robustmq/core/internal/testing';
 import { expect, it, onTestFinished } from 'vitest';
 import { openNode } from '../../../../core/test/storage/harness.ts';
 import { ERRORS } from '../../src/error-codes.ts';
@@ -150,7 +151,7 @@ it('charges fetched records to the quota, and throttles a member that exceeds it
     return 70;
   };
   // only the meter is used
-  const authenticator = { meter: () => ({ take }) } as unknown as CoreClientOptions['authenticator'];
+  const authenticator = fakeAuthenticator({ meter: () => ({ take }) });
   const { fetch } = await setUpShareGroup({ authenticator });
   expect(await fetch(0)).toMatchObject({ ...acquired(0, 2, 1), throttleTimeMs: 70 });
   expect(charged).toEqual([{ messagesOut: 3, bytesOut: makeBatch({ records: 3 }).length }]);

@@ -9,7 +9,7 @@ import {
   systemRandom,
 } from '@robustmq/core';
 import { FramePool, MemoryShare } from '@robustmq/core/internal/runtime';
-import { VirtualClock } from '@robustmq/core/internal/testing';
+import { fakeAuthorizer, VirtualClock } from '@robustmq/core/internal/testing';
 import { FakeStorage } from '../../../common/test/fake-storage.ts';
 import { Identity } from '../../src/access/identity.ts';
 import { apis } from '../../src/api/registry.ts';
@@ -83,7 +83,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
     this.services = {
       apis,
       storage: this.storage,
-      authorizer: { authorize: surroundings.authorize ?? (() => true) },
+      authorizer: fakeAuthorizer(surroundings.authorize),
       node: { id: shared.id ?? 1, clusterId: 'core-test' },
       memory: surroundings.memory ?? new MemoryShare('in flight', 64 * 1024 * 1024),
       output,

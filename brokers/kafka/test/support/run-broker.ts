@@ -8,6 +8,7 @@ import {
   systemRandom,
 } from '@robustmq/core';
 import { MemoryShare } from '@robustmq/core/internal/runtime';
+import { fakeAuthorizer } from '@robustmq/core/internal/testing';
 import { openNode } from '../../../../core/test/storage/harness.ts';
 import { FakeStorage } from '../../../common/test/fake-storage.ts';
 import kafka from '../../src/index.ts';
@@ -31,7 +32,7 @@ export function contextFor<S extends StorageAdapter>(
     config: { ...DEFAULT_SETTINGS, port: 0, ...settings },
     storage,
     node: { id: 1, clusterId: 'test-cluster' },
-    authorizer: { authorize: () => true },
+    authorizer: fakeAuthorizer(),
     memory: new MemoryShare('in flight', 256 * 1024 * 1024),
     clock: systemClock,
     random: systemRandom,

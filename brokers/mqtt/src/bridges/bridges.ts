@@ -1,4 +1,3 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { crc32 } from 'node:zlib';
 import { setReaderHolds } from '@robustmq/broker-common/internal/log';
 import type { Message } from '@robustmq/broker-common/internal/mqtt';
@@ -15,6 +14,7 @@ import { heldTopicOf } from '@robustmq/core/internal/broker';
 import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
 import { FirstCluster } from '@robustmq/core/internal/recovery';
 import { Condition, deletionTime, Loop, settlesWithin } from '@robustmq/core/internal/runtime';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { ConnectionServices } from '../connection.ts';
 import type { SessionReaders } from '../session/owed/session-readers.ts';
 import type { MqttSettings } from '../settings.ts';

@@ -1,7 +1,8 @@
 /** Retention asks what bridges are owed. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import { encodeBatch, silentLogger, systemClock } from '@robustmq/core';
 import { readerHoldsOn } from '@robustmq/core/internal/settings';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { expect, onTestFinished, test } from 'vitest';
 import { readAll } from '../../../../core/test/storage/harness.ts';
 import { Link, numbered } from '../../../../test/support/bridge-site.ts';

@@ -8,7 +8,6 @@ import { createHash } from 'node:crypto';
 import { Access, identify, SecretKeys } from '@robustmq/broker-common/internal/access';
 import { loginFrom, type Peer } from '@robustmq/broker-common/internal/net';
 import type { BrokerContext, Login, Operation, QuotaMeter, QuotaUse, Resource } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import { lruCache, sleep } from '@robustmq/core/internal/runtime';
 import { RocketError } from '../errors.ts';
 import type { RocketSettings } from '../settings.ts';
@@ -63,7 +62,7 @@ export class Callers {
     try {
       caller = await known.caller;
     } finally {
-      if (caller !== undefined && authenticator?.isValid?.(caller.principal) === false) caller = undefined;
+      if (caller !== undefined && authenticator?.isValid(caller.principal) === false) caller = undefined;
       if (caller === undefined) this.#logins.delete(key);
     }
     if (caller !== undefined) return caller;
@@ -102,20 +101,18 @@ export class Callers {
 
   /** @throws TOPIC_INVALID */
   maySend(caller: Caller, topic: string): boolean {
-    return (
-      this.#ctx.authenticator?.isValid?.(caller.principal) !== false && this.mayAccessTopic(caller, 'write', topic)
-    );
+    return this.#ctx.authenticator?.isValid(caller.principal) !== false && this.mayAccessTopic(caller, 'write', topic);
   }
 
   /** Checks a permission without auditing a denial, for listings. */
   may({ principal }: Caller, operation: Operation, resource: Resource): boolean {
-    return wouldAllow(this.#ctx.authorizer, principal, operation, resource);
+    return this.#ctx.authorizer.wouldAllow(principal, operation, resource);
   }
 
   /** Writes the audit line of a change that has been made, and waits until it is durable. */
   async changed({ principal }: Caller, operation: Operation, resource: Resource, about: string): Promise<void> {
-    this.#ctx.authorizer.changed?.(principal, operation, resource, about);
-    await this.#ctx.authorizer.auditSynced?.();
+    this.#ctx.authorizer.changed(principal, operation, resource, about);
+    await this.#ctx.authorizer.auditSynced();
   }
 
   /** Charges usage to the caller's quota and delays the response if the quota is exceeded. */
@@ -137,8 +134,7 @@ export class Callers {
 
   #require({ principal }: Caller, operation: Operation, resource: Resource & { readonly name: string }): void {
     // also runs after a long poll, during which the password may have changed
-    if (this.#ctx.authenticator?.isValid?.(principal) === false)
-      throw new RocketError('UNAUTHENTICATED', LOGIN_REFUSED);
+    if (this.#ctx.authenticator?.isValid(principal) === false) throw new RocketError('UNAUTHENTICATED', LOGIN_REFUSED);
     if (this.#ctx.authorizer.authorize(principal, operation, resource)) return;
     throw new RocketError('FORBIDDEN', `${principal.name} may not ${operation} the ${resource.type} ${resource.name}`);
   }
@@ -155,7 +151,7 @@ export class Callers {
       : this.#ctx.authenticator?.proved(login, isSigned && !isReplaced));
     if (principal === undefined) return undefined;
     const caller = { principal };
-    const meter = this.#ctx.authenticator?.meter?.(principal, { clientId: login.clientId ?? '', protocol: PROTOCOL });
+    const meter = this.#ctx.authenticator?.meter(principal, { clientId: login.clientId ?? '', protocol: PROTOCOL });
     if (meter !== undefined) this.#meters.set(caller, meter);
     return caller;
   }

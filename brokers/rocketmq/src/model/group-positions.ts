@@ -2,7 +2,7 @@
  * A group has one position in each queue, which two stores hold: remoting consumers commit an offset, and gRPC
  * consumers advance the RobustMQ queue of the group's name. The group has finished everything below the higher one.
  */
-import { type QueueDetails, type QueuePosition } from '@robustmq/broker-common/internal/queue';
+import type { QueueDetails, QueuePosition } from '@robustmq/broker-common/internal/queue';
 import type { Shard, Topic } from '@robustmq/core';
 import { Pace } from '@robustmq/core/internal/runtime';
 import { RocketError } from '../errors.ts';

@@ -1,10 +1,10 @@
 /** Assembles the model from its components. */
 
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { ClientLog, LogLimit } from '@robustmq/broker-common/internal/net';
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { openWhenUsed, StateHost } from '@robustmq/broker-common/internal/state';
 import type { BrokerContext, QueueSource } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { RocketSettings } from '../settings.ts';
 import { Callers } from './callers.ts';
 import type { ModelDependencies } from './dependencies.ts';

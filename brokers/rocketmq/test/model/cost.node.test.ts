@@ -1,3 +1,4 @@
+import { fakeAuthorizer } from '@robustmq/core/internal/testing';
 import { afterEach, expect, test, vi } from 'vitest';
 import { bodyOf, closeTestNodes, message, openTestNode } from './test-node.ts';
 
@@ -5,7 +6,7 @@ afterEach(closeTestNodes);
 
 test("a query for one queue's offset does not visit the group's other offsets", async () => {
   const authorize = vi.fn(() => true);
-  const { model, caller } = await openTestNode({ authorizer: { authorize } });
+  const { model, caller } = await openTestNode({ authorizer: fakeAuthorizer(authorize) });
   await model.setTopic(caller, 't', 10);
   const commit = (queue) => model.commitOffset(caller, 'g', { topic: 't', queue }, 100 + queue);
   const query = async (queue) => {

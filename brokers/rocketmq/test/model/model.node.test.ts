@@ -1,9 +1,9 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import zlib from 'node:zlib';
 import { Access } from '@robustmq/broker-common/internal/access';
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { shardOf } from '@robustmq/broker-common/internal/topics';
 import { decodeRecords, encodeBatch, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, test } from 'vitest';
 import { memberClock } from '../../../../core/test/cluster/member-clock.ts';

@@ -1,6 +1,7 @@
 import { DelayedMessages } from '@robustmq/broker-common/internal/delayed';
 import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryShare } from '@robustmq/core/internal/runtime';
+import { fakeAuthorizer } from '@robustmq/core/internal/testing';
 import { expect } from 'vitest';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';
 import { openModel } from '../../src/model/model.ts';
@@ -35,7 +36,7 @@ export async function modelOn({ config, ...node }, processState = { crashed: fal
     logger: silentLogger,
     metrics: noopMetrics,
     memory: new MemoryShare('test', 1 << 24),
-    authorizer: { authorize: () => true },
+    authorizer: fakeAuthorizer(),
     config: {
       maxMessageBytes: 1 << 20,
       autoCreateTopics: true,

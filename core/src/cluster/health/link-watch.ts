@@ -28,13 +28,13 @@ interface Link extends Answer {
 
 /** Pings the other nodes on their data port. */
 export class LinkWatch {
-  readonly #nodes: Nodes;
+  readonly #nodes: Pick<Nodes, 'call' | 'serve'>;
   readonly #timeoutMs: number;
   readonly #links = new Map<number, Link>();
   readonly close: () => void;
   #turn = 0;
 
-  constructor(nodes: Nodes, timeoutMs: number, answerTo: (caller: number) => Answer) {
+  constructor(nodes: Pick<Nodes, 'call' | 'serve'>, timeoutMs: number, answerTo: (caller: number) => Answer) {
     this.#nodes = nodes;
     this.#timeoutMs = timeoutMs;
     this.close = nodes.serve(SERVICE, async (_padding, caller) => {

@@ -24,7 +24,7 @@ export interface NodeHealthOptions {
   readonly clock: Clock;
   readonly engines: ReadonlyMap<string, EngineInstance>;
   readonly traits?: NodeTraits;
-  readonly pings?: Nodes;
+  readonly pings?: Pick<Nodes, 'call' | 'serve'>;
   readonly failureTimeoutMs?: number;
   readonly isStarting?: () => boolean;
 }

@@ -5,7 +5,7 @@
  *
  * The commit to Meta fails if another node has taken the schedule over, so only one node ever prunes.
  */
-import { servicesOf } from '../../storage/services.ts';
+
 import { isDeepStrictEqual } from 'node:util';
 import { readKeep, recordBackedUp } from '../../chain/backed-up.ts';
 import type { BlobStore } from '../../engine.ts';
@@ -14,6 +14,7 @@ import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { errorMessage } from '../../runtime/error-message.ts';
 import { isStorageError, messageWithHint, RobustError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/world.ts';
+import { servicesOf } from '../../storage/services.ts';
 import { allSnapshotsIn, foldersIn, isUnreadable } from '../catalog.ts';
 import { snapshotDisturbedError } from '../cut.ts';
 import { isDamage } from '../damage-marks.ts';

@@ -13,11 +13,10 @@ type RequestHeader = { readonly what: keyof ReplicaPort; readonly timestamp: num
 
 /** Serves this node's disk to the other nodes. @returns a function that stops serving */
 export function serveReplica(nodes: Nodes, service: string, replica: ReplicaPort): () => void {
-  const serveBorrowed = (nodes.serveBorrowed ?? nodes.serve).bind(nodes);
   const stopFunctions = [
     nodes.serve(service, (request) => handleRequest(replica, request)),
     // the store has finished with the batches when their append settles
-    serveBorrowed(appendsService(service), async (request) =>
+    nodes.serveBorrowed(appendsService(service), async (request) =>
       encodeMessage(await Promise.all(decodeAppends(request).map((sent) => append(replica, sent)))),
     ),
   ];

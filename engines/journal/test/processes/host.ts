@@ -28,6 +28,8 @@ const CALLS = {
       meta,
       signal,
       fs: faultyFileSystem(nodeFileSystem, node.plan),
+      isGone: async () => false,
+      registeredNodes: async () => [],
       health: () => {},
       usage: () => {},
       clock: systemClock,

@@ -27,7 +27,7 @@ export class SimNetwork {
   of(node, process, lane = '') {
     const services = new Map();
     this.#services.set(`${node}${lane}`, { services, process });
-    return {
+    const nodes = {
       serve: (service, handler) => {
         services.set(service, handler);
         return () => services.delete(service);
@@ -59,7 +59,10 @@ export class SimNetwork {
             if (answer !== undefined) this.#deliver(to, node, () => settle(answer));
           });
         }),
+      callWithParts: (to, service, parts, options) => nodes.call(to, service, Buffer.concat(parts), options),
+      serveBorrowed: (service, handler) => nodes.serve(service, handler),
     };
+    return nodes;
   }
 
   #isTooLarge(from, to, message) {

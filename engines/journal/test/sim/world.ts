@@ -133,6 +133,7 @@ export class World {
         random: this.random,
         logger: silentLogger,
         metrics: noopMetrics,
+        isGone: async () => false,
         registeredNodes: async () =>
           this.machines.map(({ node: id, isDraining, engine }) => ({
             id,

@@ -1,6 +1,7 @@
 /** What stores keep for scheduled snapshots, and for how long. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import { silentLogger } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { expect, test, vi } from 'vitest';
 import { readReferences } from '../../../../core/src/chain/references.ts';
 import { keepInLog } from '../../../../core/src/shard/upkeep/keep.ts';

@@ -1,6 +1,6 @@
 /** Nodes with the real core and object engine, and the default settings of the configuration schema. */
 import { defineEngine, ENGINE_API_VERSION, noopMetrics, openInstance, openStorage, silentLogger } from '@robustmq/core';
-import { manifestToRestore, openArchive, RestoreChecks, restoreArchive } from '@robustmq/core/internal/archive';
+import { manifestToRestore, openArchive, restoreArchive } from '@robustmq/core/internal/archive';
 import { initCluster } from '@robustmq/core/internal/cluster';
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
@@ -192,7 +192,7 @@ export class YearCluster {
       signal.addEventListener('abort', () => reader.close());
       return reader;
     };
-    return node.storage.services.get(RestoreChecks)[method](open);
+    return node.storage.services.restoreChecks[method](open);
   }
 
   async tiers() {

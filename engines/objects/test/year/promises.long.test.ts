@@ -3,7 +3,6 @@
  * unless the status said otherwise beforehand.
  */
 import { encodeBatch } from '@robustmq/core';
-import { SchemaCopies } from '@robustmq/core/internal/archive';
 import { sleep } from '@robustmq/core/internal/runtime';
 import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
@@ -47,9 +46,7 @@ test.each(SEEDS)('a restore lacks only what was reported (seed %i)', { timeout: 
   }));
   let count = 0;
   const registryOf = (on) =>
-    on.clock.run(
-      SchemaStore.open({ ...on, added: () => on.running.at(-1).storage.services.get(SchemaCopies).writeNow() }),
-    );
+    on.clock.run(SchemaStore.open({ ...on, added: () => on.running.at(-1).storage.services.schemaCopies.writeNow() }));
   const register = async (on, registry) => {
     const id = registry.head.lastId + 1;
     const add = { id, guid: `${id}`, type: 'AVRO', schema: `${++count}`, references: [] };

@@ -1,4 +1,3 @@
-import { RestoreChecks } from '@robustmq/core/internal/archive';
 import { sleep } from '@robustmq/core/internal/runtime';
 import { expect, test } from 'vitest';
 import { SchemaStore } from '../../../../brokers/common/src/schemas/store.ts';
@@ -214,7 +213,7 @@ test('the warning about a lost manifest ends with the next round after its repai
   HARMS['all are deleted'](world.bucket.objects, world.manifests());
   const warnings = async () => {
     await world.run(world.cluster.check('round'));
-    return world.cluster.running[0].storage.services.get(RestoreChecks).warnings();
+    return world.cluster.running[0].storage.services.restoreChecks.warnings();
   };
   expect(await warnings()).toMatchObject([{ code: 'SEGMENT_LOST' }]);
   await world.run(sleep(world.cluster, 2 * MINUTE));

@@ -1,4 +1,11 @@
-import { type Access, checkRule, type Rule, rulesOf, type UserChange, userUnknown } from '@robustmq/broker-common/internal/access';
+import {
+  type Access,
+  checkRule,
+  type Rule,
+  rulesOf,
+  type UserChange,
+  userUnknown,
+} from '@robustmq/broker-common/internal/access';
 import type { Operation, Quota, Resource } from '@robustmq/core';
 import { validateData } from '@robustmq/core/internal/config';
 import { RULE_SCHEMA, type RuleValues } from '@robustmq/core/internal/settings';

@@ -1,4 +1,4 @@
-import { type Access } from '@robustmq/broker-common/internal/access';
+import type { Access } from '@robustmq/broker-common/internal/access';
 import { DEFAULT_TENANT } from '@robustmq/broker-common/internal/topics';
 import type { Clock, Logger, Login } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal/runtime';

@@ -1,5 +1,5 @@
 /** RabbitMQ's permissions in the Admin API's answers about access. The management API changes them. */
-import { type Access, type AmqpResource, type AmqpVerdict } from '@robustmq/broker-common/internal/access';
+import type { Access, AmqpResource, AmqpVerdict } from '@robustmq/broker-common/internal/access';
 import { DEFAULT_TENANT } from '@robustmq/broker-common/internal/topics';
 import type { Operation } from '@robustmq/core';
 import { invalidRequest } from '../../admin/errors.ts';
@@ -15,9 +15,11 @@ export const PERMISSION_ORDER: ListOrder<AmqpPermissionJson> = {
 };
 
 export function amqpPermissionsOf(access: Access): AmqpPermissionJson[] {
-  return access.store.amqp.rows().flatMap(({ user, permissions, topicPermissions }) =>
-    [...permissions, ...topicPermissions].map((each) => ({ user, ...each })),
-  );
+  return access.store.amqp
+    .rows()
+    .flatMap(({ user, permissions, topicPermissions }) =>
+      [...permissions, ...topicPermissions].map((each) => ({ user, ...each })),
+    );
 }
 
 /** Tells someone who asks about a topic that the answer may differ over AMQP. */
@@ -25,9 +27,7 @@ export function amqpHint(
   access: Access,
   { user = '', resource = 'topic' }: Readonly<Record<string, string>>,
 ): Pick<VerdictJson, 'hasAmqpPermissions'> {
-  return resource === 'topic' && access.store.amqp.get(user) !== undefined
-    ? { hasAmqpPermissions: true }
-    : {};
+  return resource === 'topic' && access.store.amqp.get(user) !== undefined ? { hasAmqpPermissions: true } : {};
 }
 
 /** Undefined unless the question is about a queue or an exchange. */

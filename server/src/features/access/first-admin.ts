@@ -1,7 +1,7 @@
 import { type Access, isWorkingAdmin, newPassword } from '@robustmq/broker-common/internal/access';
 import { RobustError } from '@robustmq/core';
 import { type Config, type ConfigIssue, unexpandedAdminPasswords } from '@robustmq/core/internal/config';
-import { type Problem } from '@robustmq/core/internal/runtime';
+import type { Problem } from '@robustmq/core/internal/runtime';
 import { issueAt } from '../../node/issue-at.ts';
 import { MONITOR_USER } from './monitor-user.ts';
 
@@ -66,7 +66,6 @@ export function watchAdmins(access: Access): () => readonly Problem[] {
 /** The monitoring user does not count, because `access.monitorPassword` takes its role away. */
 function hasAdmin(access: Access): boolean {
   for (const { name, scram: keys, ...user } of access.users())
-    if (name !== MONITOR_USER && isWorkingAdmin({ ...user, keys }) && !access.revocations.isRevoked(name))
-      return true;
+    if (name !== MONITOR_USER && isWorkingAdmin({ ...user, keys }) && !access.revocations.isRevoked(name)) return true;
   return false;
 }

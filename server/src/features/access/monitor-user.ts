@@ -1,5 +1,5 @@
 /** The user that `access.monitorPassword` defines for Prometheus and lag monitors. */
-import { type Access } from '@robustmq/broker-common/internal/access';
+import type { Access } from '@robustmq/broker-common/internal/access';
 import type { AccessRule, Logger } from '@robustmq/core';
 import type { AccessValues } from '@robustmq/core/internal/settings';
 

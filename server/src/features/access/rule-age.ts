@@ -1,4 +1,4 @@
-import { type Access } from '@robustmq/broker-common/internal/access';
+import type { Access } from '@robustmq/broker-common/internal/access';
 import { Loop } from '@robustmq/core/internal/runtime';
 import type { AccessValues } from '@robustmq/core/internal/settings';
 import type { NodeParts } from '../../node/node-parts.ts';

@@ -1,9 +1,10 @@
 /** Checks what a restore would miss. The live node with the lowest id does so for the whole cluster. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import { type ArchiveReader, StorageError } from '@robustmq/core';
 import { openArchive, type RestoreCheck } from '@robustmq/core/internal/archive';
 import { StoreLeases } from '@robustmq/core/internal/engine';
 import { errorMessage, Loop } from '@robustmq/core/internal/runtime';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { AdminContext } from '../../admin/context.ts';
 import { notReady } from '../../admin/errors.ts';
 import type { OpenNode } from '../../node/feature-steps.ts';

@@ -1,6 +1,6 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import type { EngineHealth, Topic } from '@robustmq/core';
 import type { Config } from '@robustmq/core/internal/config';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
@@ -215,8 +215,6 @@ async function deletedCosts(context: AdminContext): Promise<Pick<UsageJson, 'del
     return storedCost(name, bytes ?? 0, prices);
   });
   const deleted = (await Promise.all(costs)).filter(({ bytes }) => bytes > 0);
-  const kept = [...servicesOf(storage).keptSegments.bytes].map(([name, bytes]) =>
-    storedCost(name, bytes, prices),
-  );
+  const kept = [...servicesOf(storage).keptSegments.bytes].map(([name, bytes]) => storedCost(name, bytes, prices));
   return { ...(deleted.length > 0 && { deleted }), ...(kept.length > 0 && { kept }) };
 }

@@ -1,4 +1,4 @@
-import { type Schemas } from '@robustmq/broker-common/internal/schemas';
+import type { Schemas } from '@robustmq/broker-common/internal/schemas';
 
 /** Keeps what is known about a source's schema ids, since its registry may no longer be there to ask. */
 export async function copyIdComparisons(schemas: Schemas, from: string, to: string): Promise<void> {

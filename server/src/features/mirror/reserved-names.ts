@@ -1,7 +1,7 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import type { StorageAdapter } from '@robustmq/core';
 import { selects } from '@robustmq/core/internal/mirror';
 import type { SourceConfig } from '@robustmq/core/internal/settings';
+import { servicesOf } from '@robustmq/core/internal/storage';
 
 /** Queues that the AMQP broker names, RocketMQ's retry and dead-letter topics, and the dead letters of MQTT bridges. */
 const CHOSEN_BY_BROKERS = /^(amqp-[^.]+\.)?amq\.gen-|^\.(RETRY|DLQ|bridge-dead)\./;

@@ -1,10 +1,10 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import type { SchemaRegistry, WantedSchemas } from '@robustmq/broker-common/internal/schemas';
 import type { Finding } from '@robustmq/broker-kafka/internal/mirror';
 import { type Clock, type Logger, type Nodes, RobustError, type StorageAdapter, StorageError } from '@robustmq/core';
 import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
 import { errorMessage, Loop } from '@robustmq/core/internal/runtime';
 import type { SourceConfig } from '@robustmq/core/internal/settings';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { SchemasJson } from './mirror-json.ts';
 import { RequestPacer } from './request-pacer.ts';
 import { SchemaCopier } from './schema-copier.ts';

@@ -1,4 +1,4 @@
-import { type Schemas } from '@robustmq/broker-common/internal/schemas';
+import type { Schemas } from '@robustmq/broker-common/internal/schemas';
 import type { SourceConfig } from '@robustmq/core/internal/settings';
 import { SchemaMirror, type SchemaMirrorOptions } from './schema-mirror.ts';
 

@@ -1,7 +1,8 @@
 /** Shows what durable readers keep beyond their topics' retention. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import { nodeFileSystem } from '@robustmq/core';
 import { Loop } from '@robustmq/core/internal/runtime';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { roughSize } from '../../cli/progress.ts';
 import type { NodeFeature } from '../../node/node-parts.ts';
 import { answerForRetries, answerForSessions } from './absent-broker.ts';
@@ -25,10 +26,12 @@ export const feature: NodeFeature = (_app, context, parts) => {
   const held = (): { readonly topic: string; readonly reader: string; readonly bytes: number }[] => {
     if (readiness.phase !== 'running') return [];
     const storage = context.storage();
-    return servicesOf(storage).readers.held.list().flatMap(({ topicId, reader, bytes }) => {
-      const topic = storage.topicById(topicId)?.name;
-      return topic === undefined ? [] : { topic, reader: reader.slice(0, MAX_READER_LENGTH), bytes };
-    });
+    return servicesOf(storage)
+      .readers.held.list()
+      .flatMap(({ topicId, reader, bytes }) => {
+        const topic = storage.topicById(topicId)?.name;
+        return topic === undefined ? [] : { topic, reader: reader.slice(0, MAX_READER_LENGTH), bytes };
+      });
   };
   const total = (): number => Math.round(held().reduce((sum, { bytes }) => sum + bytes, 0));
   const round = async (): Promise<void> => {

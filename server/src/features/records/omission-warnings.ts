@@ -1,5 +1,5 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { OMISSIONS, OmissionWatch } from '@robustmq/broker-common/internal/log';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { NodeParts } from '../../node/node-parts.ts';
 
 /** How long a warning stays after its last cause. */

@@ -1,9 +1,9 @@
 /** Schema registry routes that find a schema by its id or guid. */
 
-import { servicesOf } from '@robustmq/core/internal/storage';
 import type { SchemaRegistry, StoredSchema } from '@robustmq/broker-common/internal/schemas';
 import type { StorageAdapter } from '@robustmq/core';
 import { Pace } from '@robustmq/core/internal/runtime';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { FastifyInstance } from 'fastify';
 import { mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
@@ -74,14 +74,13 @@ export function idRoutes(app: FastifyInstance, open: OpenRegistry, context: Admi
 }
 
 /** Refuses an id that may be a source's. Some deserializers send the subject, which names the topic that they read. */
-async function checkId(
-  request: Request,
-  { ids }: SchemaRegistry,
-  id: number,
-  storage: StorageAdapter,
-): Promise<void> {
+async function checkId(request: Request, { ids }: SchemaRegistry, id: number, storage: StorageAdapter): Promise<void> {
   const name = /^(.+)-(key|value)$/.exec(request.query.subject ?? '')?.[1];
   const topic = name !== undefined && mayDo(request, 'describe', { type: 'topic', name }) && storage.topic(name);
   if (topic) await ids.check(id, topic);
-  else ids.checkKnown(id, (source) => servicesOf(storage).mirrors.hasMirrors(source) || servicesOf(storage).mirrors.hasPromoted(source));
+  else
+    ids.checkKnown(
+      id,
+      (source) => servicesOf(storage).mirrors.hasMirrors(source) || servicesOf(storage).mirrors.hasPromoted(source),
+    );
 }

@@ -1,6 +1,6 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { DAMAGE_CODES } from '@robustmq/core/internal/cli';
 import { StoreLeases } from '@robustmq/core/internal/engine';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { AdminContext } from '../../admin/context.ts';
 import { SlowReading } from '../../metrics/slow-reading.ts';
 import type { BackupStatus } from '../../node/readiness.ts';

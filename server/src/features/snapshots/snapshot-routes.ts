@@ -1,9 +1,9 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { RobustError } from '@robustmq/core';
 import { StoreLeases } from '@robustmq/core/internal/engine';
 import { FirstCluster, readOrigin } from '@robustmq/core/internal/recovery';
 import { errorToJson, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { SnapshotManifest, TakeProgress } from '@robustmq/core/internal/snapshot';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { reportChange } from '../../admin/audit-changes.ts';

@@ -1,7 +1,8 @@
 /** Decides whether `topic create` gives a topic the MQTT name of the same spelling. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import { CatchAllNames, configurationOf, mayReadAndWrite } from '@robustmq/broker-common/internal/topics';
 import type { Principal } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { AdminContext } from '../../admin/context.ts';
 
 /** Why the new topic gets no MQTT name, as a warning for its creator. Undefined if it gets the name. */

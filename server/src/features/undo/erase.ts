@@ -1,9 +1,10 @@
 /** `topic delete --erase`: it succeeds only if nothing keeps the records. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import { isLetterWithRecordOf, letterTopicsAmong } from '@robustmq/broker-common/internal/queue';
 import { isStorageError, RobustError } from '@robustmq/core';
 import { errorMessage, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { Copies, CopySearch } from '@robustmq/core/internal/snapshot';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { parseSwitch } from '../../admin/query.ts';

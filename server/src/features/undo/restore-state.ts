@@ -29,7 +29,7 @@ export async function restoreState(
   for (const rule of isDryRun ? [] : denials) await access.addRule({ ...rule, name: to.name });
   if (denials.length > 0) notes.push(`With ${pluralize(denials.length, 'deny rule')} of ${saved.name}.`);
   const rows = await savedRows(from, 'schema/');
-  const registry = rows.size > 0 && await services.get(Schemas).registry();
+  const registry = rows.size > 0 && (await services.get(Schemas).registry());
   const subjects = registry ? await restoreSchemas(registry, rows, { ...saved, internal: false }, isDryRun) : [];
   for (const [subject, why] of [...subjects].slice(0, MAX_NAMED))
     notes.push(

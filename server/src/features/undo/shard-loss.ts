@@ -1,7 +1,8 @@
 /** Finds the offsets of one shard that a deletion, a purge or new settings remove. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import type { SegmentInfo, Shard, ShardOffsets, TopicSettings } from '@robustmq/core';
 import type { DeletingChange } from '@robustmq/core/internal/settings';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { AdminContext } from '../../admin/context.ts';
 
 /** Records that expire within this time count as deleted at once. */

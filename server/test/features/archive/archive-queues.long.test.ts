@@ -1,7 +1,7 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { join } from 'node:path';
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { encodeBatch, systemClock } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';

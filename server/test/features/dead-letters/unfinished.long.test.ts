@@ -1,6 +1,7 @@
 /** A dead letter is unfinished until it is dropped, or retried and acknowledged. Nothing deletes it unnoticed. */
-import { servicesOf } from '@robustmq/core/internal/storage';
+
 import { Queues } from '@robustmq/broker-common/internal/queue';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { describe, expect, test } from 'vitest';
 import { channelOn, drainQueue, send } from '../../protocols/amqp/clients.ts';
 import { inFolder, urlOf, withNode } from '../../support/node-fixture.ts';

@@ -1,4 +1,3 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { encodeBatch, silentLogger, systemClock } from '@robustmq/core';
 import { Pace } from '@robustmq/core/internal/runtime';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { connect } from 'amqplib';
 import { Kafka } from 'kafkajs';
 import { afterAll, expect, test, vi } from 'vitest';

@@ -1,6 +1,6 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { shardOf } from '@robustmq/broker-common/internal/topics';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { expect, test } from 'vitest';
 import { readAll } from '../../../../core/test/storage/harness.ts';
 import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';

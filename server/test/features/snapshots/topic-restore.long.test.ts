@@ -1,8 +1,8 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { encodeBatch } from '@robustmq/core';
 import { timeOfName } from '@robustmq/core/internal/snapshot';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -542,8 +542,7 @@ test('a sleeping reader does not hide what a return to the built-in retention ha
   await append(node, 'orders', ['a', 'b', 'c']);
   const wants = ({ offset }) => (offset === 0 ? 'device' : undefined);
   const claim = { topicId: node.storage.topic('orders').id, shard: 0, reader: 'device', from: 0, wants };
-  servicesOf(node.storage).readers
-    .register('test', { claims: async () => [claim] });
+  servicesOf(node.storage).readers.register('test', { claims: async () => [claim] });
   clock.leap(9 * DAY);
   await nextSnapshot(node);
   await node.storage.alterTopic('orders', { retention: { ms: null } });

@@ -1,5 +1,5 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { encodeBatch } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { expect, test } from 'vitest';
 import { command, urlOf, withNode } from '../../support/node-fixture.ts';
 

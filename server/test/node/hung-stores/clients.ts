@@ -1,7 +1,9 @@
 /** One client for each protocol, with its broker, on the virtual clock. Each uses the topics `bad` and `good`. */
+
 import type { Socket } from 'node:net';
 import { noopMetrics, silentLogger, systemRandom } from '@robustmq/core';
 import { MemoryShare } from '@robustmq/core/internal/runtime';
+import { fakeAuthorizer } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import amqplib from 'amqplib';
 import { connectAsync } from 'mqtt';
@@ -85,7 +87,7 @@ async function openAmqp({ storage, clock }: TwoStores): Promise<Client> {
     node: { id: 1, clusterId: 'test' },
     storage,
     meta: topologies.get(storage),
-    authorizer: { authorize: () => true },
+    authorizer: fakeAuthorizer(),
     memory: new MemoryShare('requests', 1 << 24),
     clock,
     random: systemRandom,

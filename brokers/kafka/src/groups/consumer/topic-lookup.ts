@@ -1,7 +1,6 @@
 import { hash } from 'node:crypto';
 import { filteredName } from '@robustmq/broker-common/internal/topics';
 import { RobustError, type Topic } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal/broker';
 import type { RequestContext } from '../../api/api.ts';
 import { nodeZones } from '../../api/cluster-brokers.ts';
 import { unfiltered } from '../../filtered/filtered-topics.ts';
@@ -34,7 +33,7 @@ export function topicLookup(context: RequestContext): TopicLookup {
 /** Writes no audit entry, because leaving out a topic is not a refused request. */
 export function mayDescribe({ services, principal }: RequestContext, name: string): boolean {
   const source = filteredName(name)?.source ?? name;
-  return wouldAllow(services.authorizer, principal, 'describe', { type: 'topic', name: source });
+  return services.authorizer.wouldAllow(principal, 'describe', { type: 'topic', name: source });
 }
 
 function resolveNames(names: readonly string[], context: RequestContext): ResolvedTopics {

@@ -1,9 +1,9 @@
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { appendWhenReady, recordsAt } from '@robustmq/broker-common/internal/log';
 import type { Message } from '@robustmq/broker-common/internal/mqtt';
 import { type BrokerContext, encodeBatch, type InternalTopic, type RecordToWrite, type Shard } from '@robustmq/core';
 import { heldTopicOf } from '@robustmq/core/internal/broker';
 import { lruCache, Semaphore, splitBySize } from '@robustmq/core/internal/runtime';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { ShardOffset } from '../../fanout/shared-group.ts';
 import type { MqttServices } from '../../services.ts';
 import type { StoredShardOffset } from '../../session/records.ts';
