@@ -58,12 +58,10 @@ export class TopicFence {
 
   /** Never rejects. */
   async #applyEverywhere(request: FenceRequest): Promise<boolean> {
-    const others = otherNodeIds(this.#context.storage, this.#nodeId);
-    const [isDrained, { responses, failed }] = await Promise.all([
-      this.#applyHere(request),
-      this.#service.callAll(others, request, { timeoutMs: CALL_TIMEOUT_MS }),
-    ]);
-    return isDrained && failed.length === 0 && responses.every(({ response }) => response.isDrained);
+    const self = this.#nodeId;
+    const nodes = [self, ...otherNodeIds(this.#context.storage, self)];
+    const { responses, failed } = await this.#service.gather(self, nodes, request, { timeoutMs: CALL_TIMEOUT_MS });
+    return failed.length === 0 && responses.every(({ response }) => response.isDrained);
   }
 
   async #applyHere({ topicId, holder, isRelease }: FenceRequest): Promise<boolean> {

@@ -40,8 +40,30 @@ test('callAll separates the responses from the nodes that failed', async () => {
   service.serve(({ name }) => name);
   expect(await service.callAll([2, DOWN_NODE], { name: 'a' })).toEqual({
     responses: [{ node: 2, response: 'a' }],
-    failed: [DOWN_NODE],
+    failed: [{ node: DOWN_NODE, error: expect.objectContaining({ code: 'NODE_DOWN' }) }],
   });
+});
+
+test('gather asks this node without a call, and lists a node that is down as failed', async () => {
+  const { calls, service } = cluster();
+  service.serve(({ name }) => name);
+  const { responses, failed } = await service.gather(1, [2, DOWN_NODE, 1], { name: 'a' });
+  expect(responses).toEqual([
+    { node: 2, response: 'a' },
+    { node: 1, response: 'a' },
+  ]);
+  expect(failed).toMatchObject([{ node: DOWN_NODE, error: { code: 'NODE_DOWN' } }]);
+  expect(calls).toHaveLength(2);
+});
+
+test("gather answers on a standalone node, and throws the error of this node's handler", async () => {
+  const service = new Service(undefined, 'greet', CODECS);
+  service.serve(({ name }) => name.trim());
+  expect(await service.gather(1, [1], { name: ' a ' })).toEqual({
+    responses: [{ node: 1, response: 'a' }],
+    failed: [],
+  });
+  await expect(service.gather(1, [1], {})).rejects.toThrow(TypeError);
 });
 
 test('callOwner waits for the owner, and aborts the call when the owner changes', async () => {

@@ -1,5 +1,5 @@
 import type { InternalTopic, Nodes, Storage, Topic } from '@robustmq/core';
-import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
+import { JSON_CODEC, type Responses, Service } from '@robustmq/core/internal/cluster';
 import { lacksBrokers, noBrokerError } from './explain-error.ts';
 
 const SERVICE = 'admin.reports';
@@ -49,21 +49,12 @@ export class NodeReports {
 
   /** @throws if this node's own report fails */
   async all<Q, A>(report: Report<Q, A>, question: NoInfer<Q>): Promise<NodeResponses<A>> {
-    const [answer, others] = await Promise.all([this.one(undefined, report, question), this.others(report, question)]);
-    const own = { ...(this.#others && { node: this.#others.node }), answer };
-    return { ...others, answers: [own, ...others.answers] };
+    if (this.#others === undefined) return { answers: [{ answer: await this.one(undefined, report, question) }] };
+    return await this.#gather(report, question, [this.#others.node, ...this.#otherIds()]);
   }
 
-  async others<Q, A>(report: Report<Q, A>, question: NoInfer<Q>): Promise<NodeResponses<A>> {
-    if (this.#others === undefined) return { answers: [] };
-    const { service, node: own, up } = this.#others;
-    const name = this.#nameOf(report);
-    const nodes = up()
-      .map(({ id }) => id)
-      .filter((id) => id !== own);
-    const { responses, failed } = await service.callAll(nodes, { name, question }, { timeoutMs: TIMEOUT_MS });
-    const answers = responses.map(({ node, response }) => ({ node, answer: response as A }));
-    return { answers, ...(failed.length > 0 && { silent: failed }) };
+  others<Q, A>(report: Report<Q, A>, question: NoInfer<Q>): Promise<NodeResponses<A>> {
+    return this.#gather(report, question, this.#otherIds());
   }
 
   /** Asks one node, which may be this one. @throws as `Nodes.call` */
@@ -79,6 +70,17 @@ export class NodeReports {
     return (await others.service.call(node, { name, question }, { timeoutMs })) as A;
   }
 
+  async #gather<Q, A>(report: Report<Q, A>, question: Q, nodes: readonly number[]): Promise<NodeResponses<A>> {
+    if (this.#others === undefined) return { answers: [] };
+    const { service, node } = this.#others;
+    const request = { name: this.#nameOf(report), question };
+    return toNodeResponses(await service.gather(node, nodes, request, { timeoutMs: TIMEOUT_MS }));
+  }
+
+  #otherIds(): number[] {
+    return this.#others?.up().flatMap(({ id }) => (id === this.#others?.node ? [] : id)) ?? [];
+  }
+
   #nameOf(report: Report<never, unknown>): string {
     const name = this.#names.get(report);
     if (name === undefined) throw new Error(`the report ${report.name} is not served`);
@@ -91,6 +93,12 @@ export class NodeReports {
     // the compiler cannot correlate the report's name with its types
     return (await answer(question as never)) as A;
   }
+}
+
+/** The request determines the type `T` of the responses. */
+function toNodeResponses<T>({ responses, failed }: Responses<unknown>): NodeResponses<T> {
+  const answers = responses.map(({ node, response }) => ({ node, answer: response as T }));
+  return { answers, ...(failed.length > 0 && { silent: failed.map(({ node }) => node) }) };
 }
 
 /**

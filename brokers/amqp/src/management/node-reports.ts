@@ -60,20 +60,13 @@ export class NodeReports {
   }
 
   async collect(request: ReportRequest, pace: Pace, nodes: readonly number[] = this.nodes()): Promise<Report> {
-    const reports = await Promise.all(
-      nodes.map((node) =>
-        node === this.#ctx.node.id
-          ? this.#report(request)
-          : this.#service.call(node, request, { timeoutMs: TIMEOUT_MS }).catch(() => undefined),
-      ),
-    );
+    const { responses, failed } = await this.#service.gather(this.#ctx.node.id, nodes, request, {
+      timeoutMs: TIMEOUT_MS,
+    });
     const rows: Json[] = [];
-    const incomplete: number[] = [];
-    for (const [at, node] of nodes.entries()) {
-      const report = reports[at];
-      if (report === undefined || !(await pace.run(readLines(report, rows)))) incomplete.push(node);
-    }
-    return { rows, incomplete };
+    const incomplete = new Set(failed.map(({ node }) => node));
+    for (const { node, response } of responses) if (!(await pace.run(readLines(response, rows)))) incomplete.add(node);
+    return { rows, incomplete: nodes.filter((node) => incomplete.has(node)) };
   }
 
   async #report(request: ReportRequest): Promise<Uint8Array> {

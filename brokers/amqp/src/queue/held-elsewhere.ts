@@ -54,14 +54,13 @@ export class HeldElsewhere {
 
   /** A node that does not answer adds nothing. Never rejects. */
   async #refresh(): Promise<void> {
-    const { clock, storage, node, nodes } = this.#shared;
+    const { clock, storage, node } = this.#shared;
     this.#refreshAt = Number.POSITIVE_INFINITY;
-    const others = nodes === undefined ? [] : otherNodeIds(storage, node.id);
-    const calls = others.map((id) => this.#service.call(id, null, { timeoutMs: CALL_TIMEOUT_MS }));
+    const nodes = [node.id, ...otherNodeIds(storage, node.id)];
+    const { responses } = await this.#service.gather(node.id, nodes, null, { timeoutMs: CALL_TIMEOUT_MS });
     const counts = new Map<string, number>();
-    for (const result of await Promise.allSettled([this.#countLocal(), ...calls]))
-      if (result.status === 'fulfilled')
-        for (const [id, count] of result.value) counts.set(id, (counts.get(id) ?? 0) + count);
+    for (const { response } of responses)
+      for (const [id, count] of response) counts.set(id, (counts.get(id) ?? 0) + count);
     this.#counts = counts;
     this.#refreshAt = clock.monotonic() + REUSE_MS;
   }

@@ -29,12 +29,10 @@ export class IdleCounts {
 
   /** A node that does not answer adds nothing. */
   async collect(idleMs: number): Promise<Map<string, QueueCounts>> {
-    const { storage, node, nodes } = this.#shared;
-    const others = nodes === undefined ? [] : otherNodeIds(storage, node.id);
-    const remote = this.#service.callAll(others, idleMs, { timeoutMs: CALL_TIMEOUT_MS });
-    const all = new Map(await this.#countLocal(idleMs));
-    for (const { response } of (await remote).responses) for (const [id, counts] of response) all.set(id, counts);
-    return all;
+    const { storage, node } = this.#shared;
+    const nodes = [node.id, ...otherNodeIds(storage, node.id)];
+    const { responses } = await this.#service.gather(node.id, nodes, idleMs, { timeoutMs: CALL_TIMEOUT_MS });
+    return new Map(responses.flatMap(({ response }) => response));
   }
 
   async #countLocal(idleMs: number): Promise<Entries> {

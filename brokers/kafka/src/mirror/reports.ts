@@ -41,8 +41,10 @@ export class Reports {
   }
 
   async ofCluster(): Promise<MirrorStatus> {
-    const { responses } = await this.#service.callAll(otherNodes(this.#context), null, { timeoutMs: TIMEOUT_MS });
-    const reports = [this.#report(), ...responses.map(({ response }) => response)];
+    const self = this.#context.node.id;
+    const nodes = [self, ...otherNodes(this.#context)];
+    const { responses } = await this.#service.gather(self, nodes, null, { timeoutMs: TIMEOUT_MS });
+    const reports = responses.map(({ response }) => response);
     const errorsById = new Map(reports.flatMap((report) => report.errors));
     const { sources, topics } = this.#status(errorsById, (topic) => {
       const reported = Map.groupBy(
@@ -62,9 +64,10 @@ export class Reports {
 
   /** The sources in the other nodes' configurations. Undefined unless all of them answer. */
   async sourcesElsewhere(): Promise<string[] | undefined> {
-    const others = otherNodes(this.#context);
-    const { responses } = await this.#service.callAll(others, null, { timeoutMs: TIMEOUT_MS });
-    if (responses.length < others.length) return undefined;
+    const { responses, failed } = await this.#service.callAll(otherNodes(this.#context), null, {
+      timeoutMs: TIMEOUT_MS,
+    });
+    if (failed.length > 0) return undefined;
     return responses.flatMap(({ response }) => response.groupsErrors.map(({ name }) => name));
   }
 

@@ -60,14 +60,14 @@ export class Members {
 
   async list(caller: Caller, group: string): Promise<readonly Member[]> {
     this.#parts.callers.requireGroup(caller, 'describe', group);
-    const all = [...(await gatherFromOthers(this.#members, { group })), ...this.#localMembers(group)];
+    const all = (await this.#members.gather({ group })).flat();
     return [...new Map(all.map((member) => [member.clientId, member])).values()].sort((one, other) =>
       one.clientId < other.clientId ? -1 : 1,
     );
   }
 
   async groups(topic?: string): Promise<readonly string[]> {
-    return [...(await gatherFromOthers(this.#groups, { topic })), ...this.#localGroups(topic)];
+    return (await this.#groups.gather({ topic })).flat();
   }
 
   /** The number of members on this node, by group. */
@@ -78,7 +78,7 @@ export class Members {
   /** The ids of the topics in which the members on all nodes will commit offsets, by group. */
   async subscribed(): Promise<Map<string, readonly string[]>> {
     const all = new Map<string, readonly string[]>();
-    for (const [group, ids] of [...(await gatherFromOthers(this.#subscribed, {})), ...this.#localSubscribed()])
+    for (const [group, ids] of (await this.#subscribed.gather({})).flat())
       if (ids.length > 0) all.set(group, [...(all.get(group) ?? []), ...ids]);
     return all;
   }
@@ -116,12 +116,4 @@ export class Members {
     for (const { changed } of [...(this.#byGroup.get(group) ?? [])]) changed();
     return null;
   }
-}
-
-async function gatherFromOthers<Request, One>(
-  service: NodeService<Request, readonly One[]>,
-  request: Request,
-): Promise<One[]> {
-  const answers = await Promise.all(service.nodes().map((node) => service.ask(node, request)));
-  return answers.flatMap((answer) => answer ?? []);
 }

@@ -9,6 +9,10 @@ export interface NodeService<Request, Answer> {
   nodes(): readonly number[];
   /** Undefined when the node is down, or has no such broker. @throws TIMEOUT */
   ask(node: number, request: Request): Promise<Answer | undefined>;
+  /** The answers of the other nodes, then this node's. Leaves out the same nodes as {@link ask}. @throws TIMEOUT */
+  gather(request: Request): Promise<Answer[]>;
+  /** This node's answer, then those of the other nodes. Leaves out any node that does not answer. */
+  gatherAvailable(request: Request): Promise<Answer[]>;
 }
 
 /** Calls other nodes for information about the clients connected to them. Requests and responses are plain values. */
@@ -24,15 +28,26 @@ export class OtherNodes {
     const { nodes, node: self, storage } = this.#ctx;
     const service = valueService<Request, [Answer]>(nodes, `rocketmq.${name}`);
     this.#unregisterServices.push(service.serve((request) => [answer(request)]));
+    const others = (): number[] => otherNodeIds(storage, self.id);
+    const options = { timeoutMs: TIMEOUT_MS };
     return {
-      nodes: () => otherNodeIds(storage, self.id),
+      nodes: others,
       ask: async (node, request) => {
         try {
-          return (await service.call(node, request, { timeoutMs: TIMEOUT_MS }))[0];
+          return (await service.call(node, request, options))[0];
         } catch (error) {
-          if (isStorageError(error, 'NODE_DOWN', 'NOT_SUPPORTED')) return undefined;
+          if (hasNoClients(error)) return undefined;
           throw error;
         }
+      },
+      gather: async (request) => {
+        const { responses, failed } = await service.gather(self.id, [...others(), self.id], request, options);
+        for (const { error } of failed) if (!hasNoClients(error)) throw error;
+        return responses.map(({ response }) => response[0]);
+      },
+      gatherAvailable: async (request) => {
+        const { responses } = await service.gather(self.id, [self.id, ...others()], request, options);
+        return responses.map(({ response }) => response[0]);
       },
     };
   }
@@ -40,4 +55,9 @@ export class OtherNodes {
   close(): void {
     for (const unserve of this.#unregisterServices.splice(0)) unserve();
   }
+}
+
+/** Whether the called node is down or has no such broker. One that is only slow may still have clients. */
+function hasNoClients(error: unknown): boolean {
+  return isStorageError(error, 'NODE_DOWN', 'NOT_SUPPORTED');
 }

@@ -46,10 +46,9 @@ export class Traffic {
 
   /** A node that does not answer is left out. */
   async #gather(key: string): Promise<TrafficCount[]> {
-    const calls = this.#service.nodes().map((node) => this.#service.ask(node, { key }).catch(() => undefined));
-    const all = [this.#localSums(key), ...(await Promise.all(calls))];
+    const all = await this.#service.gatherAvailable({ key });
     return PERIODS_MS.map((ms, at) => {
-      const sum = all.reduce((total, sums) => total + (sums?.[at] ?? 0), 0);
+      const sum = all.reduce((total, sums) => total + (sums[at] ?? 0), 0);
       return { sum, tps: (1000 * sum) / ms };
     });
   }

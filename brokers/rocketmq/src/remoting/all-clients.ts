@@ -47,9 +47,6 @@ export class AllClients {
     handleLocally: (request: Payload) => Item[],
   ): (request: Payload) => Promise<Item[]> {
     const service: NodeService<Payload, Item[]> = this.#others.serve(name, handleLocally);
-    return async (request) => {
-      const calls = service.nodes().map((node) => service.ask(node, request).catch(() => undefined));
-      return [handleLocally(request), ...(await Promise.all(calls))].flatMap((answer) => answer ?? []);
-    };
+    return async (request) => (await service.gatherAvailable(request)).flat();
   }
 }

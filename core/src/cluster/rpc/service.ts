@@ -12,27 +12,32 @@ export interface ServiceCodecs<Request, Response> {
   readonly response: Codec<Response>;
 }
 
+/** Both lists are in the order in which the nodes were given. */
 export interface Responses<Response> {
   readonly responses: readonly { readonly node: number; readonly response: Response }[];
   /** The nodes that did not respond, or responded with an error. */
-  readonly failed: readonly number[];
+  readonly failed: readonly { readonly node: number; readonly error: unknown }[];
 }
+
+type Handler<Request, Response> = (request: Request, from: number) => Response | Promise<Response>;
 
 /** Both ends of a typed service between nodes. {@link Nodes} carries its bytes and its errors. */
 export class Service<Request, Response> {
   readonly #nodes: Nodes | undefined;
   readonly #name: string;
   readonly #codecs: ServiceCodecs<Request, Response>;
+  #handler: Handler<Request, Response> | undefined;
 
-  /** A standalone node has no `nodes`: `serve` then does nothing, and every call fails with NODE_DOWN. */
+  /** A standalone node has no `nodes`: every call then fails with NODE_DOWN, and only `gather` reaches the handler. */
   constructor(nodes: Nodes | undefined, name: string, codecs: NoInfer<ServiceCodecs<Request, Response>>) {
     this.#nodes = nodes;
     this.#name = name;
     this.#codecs = codecs;
   }
 
-  /** @returns a function that stops serving */
-  serve(handler: (request: Request, from: number) => Response | Promise<Response>): () => void {
+  /** @returns a function that stops serving other nodes */
+  serve(handler: Handler<Request, Response>): () => void {
+    this.#handler = handler;
     if (this.#nodes === undefined) return () => {};
     const { request, response } = this.#codecs;
     return this.#nodes.serve(
@@ -51,16 +56,28 @@ export class Service<Request, Response> {
 
   /** Calls the nodes concurrently, and waits for all of them. Never rejects. */
   async callAll(nodes: readonly number[], request: Request, options?: CallOptions): Promise<Responses<Response>> {
-    const failed: number[] = [];
-    const calls = nodes.map(async (node) => {
-      try {
-        return [{ node, response: await this.call(node, request, options) }];
-      } catch {
-        failed.push(node);
-        return [];
-      }
-    });
-    return { responses: (await Promise.all(calls)).flat(), failed };
+    return await responsesOf(nodes, (node) => this.call(node, request, options));
+  }
+
+  /**
+   * Like {@link callAll}, for nodes that may include this one, `self`. Its handler is called directly, without encoding
+   * and without a time limit.
+   * @throws the error of this node's handler, once the other nodes have responded
+   */
+  async gather(
+    self: number,
+    nodes: readonly number[],
+    request: Request,
+    options?: CallOptions,
+  ): Promise<Responses<Response>> {
+    const handler = this.#handler;
+    if (handler === undefined) throw new Error(`this node does not serve ${this.#name}`);
+    const gathered = await responsesOf(nodes, async (node) =>
+      node === self ? await handler(request, self) : await this.call(node, request, options),
+    );
+    const own = gathered.failed.find(({ node }) => node === self);
+    if (own !== undefined) throw own.error;
+    return gathered;
   }
 
   /**
@@ -79,4 +96,22 @@ export class Service<Request, Response> {
       abort.abort();
     }
   }
+}
+
+async function responsesOf<Response>(
+  nodes: readonly number[],
+  call: (node: number) => Promise<Response>,
+): Promise<Responses<Response>> {
+  const results = await Promise.all(
+    nodes.map((node) =>
+      call(node).then(
+        (response) => ({ node, response }),
+        (error: unknown) => ({ node, error }),
+      ),
+    ),
+  );
+  return {
+    responses: results.filter((result) => 'response' in result),
+    failed: results.filter((result) => 'error' in result),
+  };
 }

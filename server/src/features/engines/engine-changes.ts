@@ -258,12 +258,8 @@ export class EngineChanges {
 
   async #callAll(nodes: readonly number[], request: Request): Promise<void> {
     const { nodeId } = this.#options;
-    const others = nodes.filter((id) => id !== nodeId);
-    const [own, { responses, failed }] = await Promise.all([
-      nodes.includes(nodeId) ? this.#handle(request) : {},
-      this.#service.callAll(others, request, { timeoutMs: CALL_TIMEOUT_MS }),
-    ]);
-    for (const { node, response } of [{ node: nodeId, response: own as Response }, ...responses]) {
+    const { responses, failed } = await this.#service.gather(nodeId, nodes, request, { timeoutMs: CALL_TIMEOUT_MS });
+    for (const { node, response } of responses) {
       if (response.error === undefined) continue;
       const { message, hint } = response.error;
       if (request.step === 'probe') throw refused(`node ${node}: ${message}`, hint);
@@ -271,7 +267,8 @@ export class EngineChanges {
         hint: 'The node retries every minute; `robust-server engines export` shows what is stored',
       });
     }
-    if (failed.length > 0) throw new RobustError('NODE_DOWN', `node ${failed.join(', ')} did not answer`);
+    if (failed.length > 0)
+      throw new RobustError('NODE_DOWN', `node ${failed.map(({ node }) => node).join(', ')} did not answer`);
   }
 
   async #handle(request: Request): Promise<Response> {

@@ -63,7 +63,7 @@ export class ClusterGroups implements ConsumerGroups {
 
   /** Unlike `list`, this shows which nodes are missing from the result. */
   listByNode(): Promise<NodeResponses<readonly ConsumerGroup[]>> {
-    return this.#callAll({ what: 'list' });
+    return this.#gather({ what: 'list' });
   }
 
   describe(group: string): Promise<ConsumerGroupDetails> {
@@ -79,7 +79,7 @@ export class ClusterGroups implements ConsumerGroups {
   }
 
   async *committed(): AsyncGenerator<CommittedOffsets> {
-    for (const { answer } of (await this.#callAll<CommittedOffsets[]>({ what: 'committed' })).answers) yield* answer;
+    for (const { answer } of (await this.#gather<CommittedOffsets[]>({ what: 'committed' })).answers) yield* answer;
   }
 
   async #handleLocally(request: GroupRequest): Promise<unknown> {
@@ -103,19 +103,18 @@ export class ClusterGroups implements ConsumerGroups {
   }
 
   /** A node that coordinates no groups is neither among the answers nor silent. */
-  async #callAll<Answer>(request: GroupRequest): Promise<NodeResponses<Answer>> {
-    const brokers = this.#options.up().flatMap((node) => (hasRole(node, 'broker') ? node.id : []));
-    const silent: number[] = [];
-    const calls = this.#ids().map(async (node) => {
-      try {
-        return [{ node, answer: await this.#callNode<Answer>(node, request) }];
-      } catch (error) {
-        const hasNoGroups = error instanceof RobustError && (error as RobustError).code === 'NOT_COORDINATOR';
-        if (brokers.includes(node) && !hasNoGroups) silent.push(node);
-        return [];
-      }
-    });
-    const answers = (await Promise.all(calls)).flat();
+  async #gather<Answer>(request: GroupRequest): Promise<NodeResponses<Answer>> {
+    const { node: self, up } = this.#options;
+    const brokers = up().flatMap((node) => (hasRole(node, 'broker') ? node.id : []));
+    const { responses, failed } = await this.#service.gather(self, this.#ids(), request, { timeoutMs: TIMEOUT_MS });
+    const answers = responses.flatMap(({ node, response }) =>
+      // the kind of request determines the response type
+      'refused' in response ? [] : { node, answer: response.value as Answer },
+    );
+    const refused = responses.filter(
+      ({ response }) => 'refused' in response && response.refused.code !== 'NOT_COORDINATOR',
+    );
+    const silent = [...failed, ...refused].map(({ node }) => node).filter((node) => brokers.includes(node));
     return { answers, ...(silent.length > 0 && { silent }) };
   }
 

@@ -145,12 +145,10 @@ export class NodeSnapshots {
     // read the nodes from Meta: the local view may lag and miss a node that has just received shards
     const up =
       request.type === 'ends' ? (await registeredNodes(meta)).filter(({ isUp }) => isUp) : storage.placement.nodes();
-    const own = this.#handle(request);
-    const asked = (up ?? [])
-      .filter(({ id }) => id !== node.id)
-      .map(({ id }) => this.#service.call(id, request, { timeoutMs: TIMEOUT_MS }));
-    await Promise.allSettled(asked);
-    return [own, ...(await Promise.all(asked))];
+    const ids = [...new Set([node.id, ...up.map(({ id }) => id)])];
+    const { responses, failed } = await this.#service.gather(node.id, ids, request, { timeoutMs: TIMEOUT_MS });
+    if (failed[0] !== undefined) throw failed[0].error;
+    return responses.map(({ response }) => response);
   }
 
   #handle(request: PauseRequest): PauseResponse {
