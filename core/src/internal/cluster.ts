@@ -12,7 +12,7 @@ export type { ShardsOnNode } from '../cluster/only-copies.ts';
 export type { ClusterOperator, ClusterStatus, NodeInCluster } from '../cluster/operator.ts';
 export { isRemote, type OwnerPeek, peekAtOwner } from '../cluster/owner-peek.ts';
 export type { TopicSegments } from '../cluster/replica-census.ts';
-export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from '../cluster/rpc/codec.ts';
+export { BYTES_CODEC, type Codec, JSON_CODEC, TEXT_CODEC } from '../cluster/rpc/codec.ts';
 export { type Responses, Service } from '../cluster/rpc/service.ts';
 export { hasOtherStores, readWithDeadline } from '../cluster/slow-stores/deadline.ts';
 export { backlogOf, InstanceBacklog } from '../cluster/slow-stores/instance-backlog.ts';

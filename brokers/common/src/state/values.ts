@@ -4,7 +4,7 @@
  *     version u8 | a `NodeMessage`
  *
  * In the JSON, bytes appear as `{"$bytes":[from,length]}` and an error as `{"$error":{...}}`. Fields may be added at
- * any time; receivers ignore unknown fields.
+ * any time; receivers ignore unknown fields. A message without a value, `undefined`, has no bytes at all.
  */
 
 import { type Nodes, RobustError, StorageError } from '@robustmq/core';
@@ -27,6 +27,7 @@ export function valueService<Request, Response>(nodes: Nodes | undefined, name: 
 }
 
 export function encodeValue(value: unknown): Uint8Array {
+  if (value === undefined) return new Uint8Array(0);
   const bytes: Uint8Array[] = [];
   let length = 0;
   const plain = (each: unknown): unknown => {
@@ -45,7 +46,8 @@ export function encodeValue(value: unknown): Uint8Array {
 
 /** Byte fields in the result are views of `encoded`. @throws FORMAT_TOO_NEW, CORRUPT */
 export function decodeValue(encoded: Uint8Array): unknown {
-  const version = encoded[0] ?? 0;
+  const version = encoded[0];
+  if (version === undefined) return undefined;
   if (version > VERSION)
     throw new StorageError('FORMAT_TOO_NEW', `a message of version ${version}, this build reads up to ${VERSION}`, {
       hint: 'Upgrade this node, too',

@@ -1,6 +1,6 @@
-import { VALUE_CODEC } from '@robustmq/broker-common/internal/state';
+import { valueService } from '@robustmq/broker-common/internal/state';
 import type { Clock, Nodes, StorageAdapter, Topic } from '@robustmq/core';
-import { EMPTY_CODEC, Service } from '@robustmq/core/internal/cluster';
+import type { Service } from '@robustmq/core/internal/cluster';
 import { sleep } from '@robustmq/core/internal/runtime';
 
 /**
@@ -44,15 +44,17 @@ export interface RemoteCopiesOptions {
  */
 export class RemoteCopies {
   readonly #options: RemoteCopiesOptions;
-  readonly #service: Service<readonly CopyWaitRequest[], unknown>;
+  readonly #service: Service<readonly CopyWaitRequest[], void>;
   /** The request that is being batched for each node and instance. A call takes as long as its slowest store. */
   readonly #pendingCalls = new Map<string, { readonly wanted: CopyWaitRequest[]; readonly answer: Promise<unknown> }>();
   readonly close: () => void;
 
   constructor(options: RemoteCopiesOptions) {
     this.#options = options;
-    this.#service = new Service(options.nodes, options.service, { request: VALUE_CODEC, response: EMPTY_CODEC });
-    this.close = this.#service.serve((wanted) => Promise.all(wanted.map((each) => options.waitForLocalCopies(each))));
+    this.#service = valueService(options.nodes, options.service);
+    this.close = this.#service.serve(async (wanted) => {
+      await Promise.all(wanted.map((each) => options.waitForLocalCopies(each)));
+    });
   }
 
   /** Resolves when everything now stable in the topic has been copied. Gives up on shards that time out. */

@@ -4,9 +4,9 @@
  * unique in the cluster.
  */
 
-import { Lanes, type LanesOptions, VALUE_CODEC } from '@robustmq/broker-common/internal/state';
+import { Lanes, type LanesOptions, valueService } from '@robustmq/broker-common/internal/state';
 import { isStorageError, type Logger, type Random, StorageError } from '@robustmq/core';
-import { EMPTY_CODEC, Service } from '@robustmq/core/internal/cluster';
+import type { Service } from '@robustmq/core/internal/cluster';
 import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { bytesOfCommand, packCommand, unpackCommand } from './command-codec.ts';
 import type { ClientCommand, ConnectAnswer } from './commands.ts';
@@ -85,7 +85,7 @@ export class Gateway {
       unpack: (packed) => unpackCommand(packed, options),
     });
     this.#others = new OtherGateways({ ...options, own: this.#name });
-    this.#releases = new Service(nodes, `${broker}.release`, { request: VALUE_CODEC, response: EMPTY_CODEC });
+    this.#releases = valueService(nodes, `${broker}.release`);
     this.#unregisterService = this.#releases.serve(async ({ connection, hasWill, cause }) => {
       const local = this.#local.get(connection);
       local?.takenOver(hasWill, cause);

@@ -1,4 +1,7 @@
-/** The encoding of a service's requests or responses. Nodes of different releases must agree on it. */
+/**
+ * The encoding of a service's requests or responses. Nodes of different releases must agree on it, so a service keeps
+ * its codec. A new service of a broker uses `valueService`.
+ */
 export interface Codec<T = unknown> {
   readonly encode: (value: T) => Uint8Array;
   /** The result is not validated, because nodes trust each other. */
@@ -17,6 +20,3 @@ export const TEXT_CODEC: Codec<string> = {
 
 /** For a message that is already encoded. */
 export const BYTES_CODEC: Codec<Uint8Array> = { encode: (bytes) => bytes, decode: (bytes) => bytes };
-
-/** For a message without a body. */
-export const EMPTY_CODEC: Codec = { encode: () => new Uint8Array(0), decode: () => undefined };
