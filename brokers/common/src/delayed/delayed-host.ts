@@ -11,8 +11,7 @@ import type { Service } from '@robustmq/core/internal/cluster';
 import { sleep } from '@robustmq/core/internal/runtime';
 import { otherNodeIds } from '../net/reachable-nodes.ts';
 import { retryUntil } from '../retry-until.ts';
-import { CoordinatorHost } from '../state/coordinator-host.ts';
-import { notCoordinator } from '../state/errors.ts';
+import { CoordinatorHost, ownerFailed } from '../state/coordinator-host.ts';
 import { deliverAnswer } from '../state/reply.ts';
 import { valueService } from '../state/values.ts';
 import { followTopics } from '../topics/follow-topics.ts';
@@ -91,6 +90,7 @@ export class DelayedHost {
       clock,
       logger,
       metrics,
+      self: options.nodes && options.node,
       topic: '__later',
       machine: delayedMachine,
       followsWallClock: true,
@@ -263,18 +263,19 @@ export class DelayedHost {
   }
 
   #call(request: Exclude<HostRequest, { type: 'count' }>): Promise<unknown> {
-    const { storage, nodes, node, clock } = this.#options;
-    const shard = storage.shard(this.topic, request.shard);
-    const owner = (): number => shard.owner;
-    return retryUntil(clock, clock.monotonic() + REQUEST_TIMEOUT_MS, async () => {
-      if (nodes === undefined || owner() === node) return this.#handleRequest(request);
-      const response = await this.#service.callOwner(clock, owner, request).catch((error: unknown) => {
-        // that node does not know of `__later` yet
-        throw isStorageError(error, 'NOT_SUPPORTED') ? notCoordinator(shard, error) : error;
+    const { clock } = this.#options;
+    const call = (): Promise<unknown> =>
+      this.#host.callOwner(request, {
+        local: () => this.#handleRequest(request),
+        service: this.#service,
+        request: () => request,
+        answerOf: ({ answer }) => answer,
       });
-      if (response === undefined) throw notCoordinator(shard);
-      return response.answer;
-    });
+    return retryUntil(clock, clock.monotonic() + REQUEST_TIMEOUT_MS, () =>
+      call().catch((error: unknown) => {
+        throw isStorageError(error, 'NOT_SUPPORTED') ? ownerFailed('it has not opened __later yet', error) : error;
+      }),
+    );
   }
 
   /** Throws storage errors, because only those keep their meaning when sent to another node. */

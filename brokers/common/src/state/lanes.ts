@@ -11,6 +11,7 @@ import { type Clock, isStorageError, type Logger, type Nodes, type Random, Stora
 import { BYTES_CODEC, Service } from '@robustmq/core/internal/cluster';
 import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { Coordinator } from './coordinator.ts';
+import type { CoordinatorHost } from './coordinator-host.ts';
 import { type CommandWithReply, Lane, type Outcome, runAll } from './lane.ts';
 import { decodeValue, encodeValue, VALUE_CODEC } from './values.ts';
 
@@ -21,10 +22,9 @@ const RESPONSE_CACHE_MS = 60_000;
 const CLOSE_TIMEOUT_MS = 5000;
 
 export interface LanesOptions<Command extends CommandWithReply> {
-  readonly coordinator: Pick<Coordinator<unknown, Command, unknown>, 'loading' | 'owner' | 'run' | 'shardOf'>;
+  readonly coordinator: Pick<Coordinator<unknown, Command, unknown>, 'loading' | 'run' | 'shardOf'>;
+  readonly host: Pick<CoordinatorHost<unknown, Command, unknown>, 'callOwner'>;
   readonly nodes: Nodes;
-  /** This node's id. */
-  readonly node: number;
   /** The service name for calls between nodes. */
   readonly service: string;
   readonly clock: Clock;
@@ -103,16 +103,17 @@ export class Lanes<Command extends CommandWithReply> {
     request: Omit<Request, 'commands'>,
     commands: readonly Command[],
   ): Promise<readonly Outcome[] | 'none' | 'unknown'> {
-    const { coordinator, node, service, clock, logger, pack } = this.#options;
-    const owner = coordinator.owner(request.id);
-    if (owner === node) return this.#run(request.id, commands);
+    const { host, service, logger, pack } = this.#options;
     try {
-      const packed = { ...request, commands: commands.map(pack) };
-      const answer = await this.#service.callOwner(clock, () => coordinator.owner(request.id), packed);
-      // the cast is safe because `#handleRequest` encoded the response
-      return answer === undefined ? 'unknown' : (decodeValue(answer) as readonly Outcome[]);
+      return await host.callOwner(request.id, {
+        local: () => this.#run(request.id, commands),
+        service: this.#service,
+        request: () => ({ ...request, commands: commands.map(pack) }),
+        // the cast is safe because `#handleRequest` encoded the response
+        answerOf: (response) => decodeValue(response) as readonly Outcome[],
+      });
     } catch (err) {
-      logger.debug({ err, owner, service }, 'no response from a node; retrying');
+      logger.debug({ err, service }, 'no response from the owner; retrying');
       return isStorageError(err) && err.outcome === 'none' ? 'none' : 'unknown';
     }
   }

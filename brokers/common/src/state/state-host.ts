@@ -10,7 +10,7 @@ import {
 import type { Service } from '@robustmq/core/internal/cluster';
 import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { Coordinator } from './coordinator.ts';
-import { CoordinatorHost, type Where } from './coordinator-host.ts';
+import { CoordinatorHost, ownerFailed, type Where } from './coordinator-host.ts';
 import type { Machine } from './machine.ts';
 import { type Answer, deliverAnswer, type Reply } from './reply.ts';
 import { valueService } from './values.ts';
@@ -56,7 +56,8 @@ export class StateHost<Command> {
   constructor(topic: InternalTopic, machine: Machine<unknown, Command, Answer>, options: HostOptions) {
     this.#options = options;
     this.#topic = topic;
-    this.#host = new CoordinatorHost({ ...options, topic, machine, deliver: deliverAnswer });
+    const self = options.nodes && options.node.id;
+    this.#host = new CoordinatorHost({ ...options, self, topic, machine, deliver: deliverAnswer });
     // the `kafka.` prefix must stay for all protocols, because nodes of different versions have to agree on the name
     this.#service = valueService(options.nodes, `kafka.${topic}`);
     this.#unregisterService = this.#service.serve((request) => this.#handleRequest(request));
@@ -148,16 +149,15 @@ export class StateHost<Command> {
     command: Omit<C, 'to'>,
     timeoutMs?: number,
   ): Promise<A> {
-    const { nodes, node, clock } = this.#options;
-    const coordinator = await this.#open();
-    const owner = (): number => (typeof id === 'string' ? coordinator.owner(id) : coordinator.ownerOf(id.shard));
-    if (nodes === undefined || owner() === node.id) return this.#requestPlain(id, command, timeoutMs);
-    const response = await this.#service.callOwner(clock, owner, { id, command });
-    if (response && 'answer' in response) return response.answer as A;
-    const why = response?.refusal ?? 'the shard has moved to another node';
-    throw new RobustError('NOT_COORDINATOR', `the coordinator does not answer: ${why}`, {
-      retryable: true,
-      cause: response?.error,
+    await this.#open();
+    return await this.#host.callOwner(id, {
+      local: () => this.#requestPlain<A>(id, command, timeoutMs),
+      service: this.#service,
+      request: () => ({ id, command }),
+      answerOf(response) {
+        if ('answer' in response) return response.answer as A;
+        throw ownerFailed(response.refusal, response.error);
+      },
     });
   }
 

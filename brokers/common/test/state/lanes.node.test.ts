@@ -1,6 +1,7 @@
 import { RobustError, StorageError, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { LocalNodes } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
+import { CoordinatorHost } from '../../src/state/coordinator-host.ts';
 import { Lanes } from '../../src/state/lanes.ts';
 
 /**
@@ -19,7 +20,7 @@ function twoNodes(isLost = () => false) {
     const coordinator = {
       shardOf: () => 0,
       loading: () => undefined,
-      owner: () => world.owner,
+      ownerOf: () => world.owner,
       run(id, { text, to }) {
         if (world.owner !== node || world.isLoading)
           throw new RobustError('COORDINATOR_LOADING', 'not yet', { retryable: true });
@@ -28,9 +29,14 @@ function twoNodes(isLost = () => false) {
         queueMicrotask(() => to.answered({ text, bytes: Buffer.from(text) }));
       },
     };
+    class OpenHost extends CoordinatorHost {
+      get coordinator() {
+        return coordinator;
+      }
+    }
     return new Lanes({
       coordinator,
-      node,
+      host: new OpenHost({ self: node, clock: systemClock }),
       clock: systemClock,
       random: systemRandom,
       logger: silentLogger,

@@ -1,6 +1,7 @@
 import { noopMetrics, silentLogger, systemClock } from '@robustmq/core';
 import { LocalNodes } from '@robustmq/core/internal/testing';
 import { afterEach, expect, test } from 'vitest';
+import { CoordinatorHost } from '../../src/state/coordinator-host.ts';
 import { StateHost } from '../../src/state/state-host.ts';
 import { valueService } from '../../src/state/values.ts';
 import { counters } from './counters.ts';
@@ -44,4 +45,23 @@ test('A failure carries the text that the caller quotes', async () => {
   start(1, ISOLATED);
   const response = await valueService(links.of(2), SERVICE).call(1, { id: 'id', command: {} });
   expect(response.refusal).toBe('RobustError: this node is isolated from its cluster');
+});
+
+test('A request fails with a retryable NOT_COORDINATOR if the shard moves while its owner hangs', async () => {
+  const links = new LocalNodes(systemClock);
+  let owner = 2;
+  class OpenHost extends CoordinatorHost {
+    get coordinator() {
+      return { ownerOf: () => owner };
+    }
+  }
+  valueService(links.of(2), SERVICE).serve(() => {
+    owner = 3;
+    return new Promise(() => {});
+  });
+  const call = { service: valueService(links.of(1), SERVICE), request: () => ({}) };
+  await expect(new OpenHost({ self: 1, clock: systemClock }).callOwner({ shard: 0 }, call)).rejects.toMatchObject({
+    code: 'NOT_COORDINATOR',
+    retryable: true,
+  });
 });

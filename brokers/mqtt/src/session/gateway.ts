@@ -42,6 +42,7 @@ export interface GatewayOptions extends Omit<OtherGatewaysOptions, 'own'> {
   readonly random: Random;
   readonly logger: Logger;
   readonly coordinator: LanesOptions<ClientCommand>['coordinator'];
+  readonly host: LanesOptions<ClientCommand>['host'];
   /** Called when a connection was taken over. The new connection waits for it. Never rejects. */
   released(): Promise<void>;
 }

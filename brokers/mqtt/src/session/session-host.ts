@@ -317,12 +317,14 @@ export class SessionHost {
           ...rest,
           ...cluster,
           coordinator,
+          host: this.#host,
           notifySessions: (living) => this.#notifyShards(coordinator, living),
           noteAll: () => this.checkpoints.markAll(),
         });
     };
     return new CoordinatorHost({
       ...rest,
+      self: cluster?.node,
       topic: TOPIC,
       machine: { ...machine, loaded },
       deliver: deliverAnswer,
