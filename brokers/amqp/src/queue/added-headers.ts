@@ -8,7 +8,7 @@ import type { Item } from './ready-list.ts';
 const MAX_HEADERS_WEIGHT = 65_536;
 
 /**
- * Sets a consumer's headers on a delivered message. They are kept in memory, and stored only with a dead letter.
+ * Sets a consumer's headers on a delivered message. A queue in a topic stores them with its progress.
  * @returns false if there is no room for them
  */
 export function addHeaders(item: Item, added: FieldTable, backing: Backing): boolean {
@@ -18,9 +18,27 @@ export function addHeaders(item: Item, added: FieldTable, backing: Backing): boo
   const growth = weight - tableSizeInMemory(properties.headers);
   if (weight > MAX_HEADERS_WEIGHT || !backing.resize(item, growth)) return false;
   item.isModified = true;
+  item.hasUnreportedHeaders = true;
   item.weight += growth;
   // the values are views, which would pin larger buffers
   const copy = decodeTable(unpooledCopy(encodeTable(headers)));
   item.message = { ...item.message, properties: { ...properties, headers: copy } };
   return true;
+}
+
+/** Returns all headers of the message as the progress log stores them, if they have changed since the last call. */
+export function takeChangedHeaders(item: Item): string | undefined {
+  const { headers } = item.message.properties;
+  if (item.hasUnreportedHeaders !== true || headers === undefined) return undefined;
+  item.hasUnreportedHeaders = false;
+  return Buffer.from(encodeTable(headers)).toString('base64');
+}
+
+/** Replaces the headers of a message that was just read with those from {@link takeChangedHeaders}. */
+export function restoreHeaders(item: Item, stored: string): void {
+  const { properties } = item.message;
+  const headers = decodeTable(unpooledCopy(Buffer.from(stored, 'base64')));
+  item.isModified = true;
+  item.weight += tableSizeInMemory(headers) - tableSizeInMemory(properties.headers);
+  item.message = { ...item.message, properties: { ...properties, headers } };
 }

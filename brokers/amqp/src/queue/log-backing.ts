@@ -365,9 +365,13 @@ export class LogBacking implements Backing {
       await progress.reset(readyList.shard, floor);
       stored = { floor, next: floor, unfinished: [] };
     }
+    const headers = await progress.headers(readyList.shard, stored.modified ?? []);
     const restored: (() => void)[] = [];
-    await readyList.resume(stored, this.#epoch.untouched(readyList.shard.index), clock, (item, reason) =>
-      restored.push(this.#progressWriter.deadLetters.restore(readyList, item, reason)),
+    await readyList.resume(
+      { ...stored, headers },
+      this.#epoch.untouched(readyList.shard.index),
+      clock,
+      (item, reason) => restored.push(this.#progressWriter.deadLetters.restore(readyList, item, reason)),
     );
     this.readyLists.push(readyList);
     this.#grown.published += Math.min(initialEnd, readyList.end);

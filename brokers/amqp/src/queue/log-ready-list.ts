@@ -14,6 +14,7 @@ import type { BatchHeader, Clock, Shard, ShardOffsets, UnreadRange } from '@robu
 import type { MemoryShare } from '@robustmq/core/internal/runtime';
 import type { Message } from '../model/message.ts';
 import { copyOf } from '../record/record.ts';
+import { restoreHeaders, takeChangedHeaders } from './added-headers.ts';
 import type { QueueServices } from './backing.ts';
 import { DEATH_REASONS, type DeathReason } from './death.ts';
 import { expiryOf } from './expiry.ts';
@@ -175,6 +176,7 @@ export class LogReadyList extends ReadyList {
       readonly next: number;
       readonly unfinished: readonly (readonly [number, number])[];
       readonly held?: QueueAdvance['held'];
+      readonly headers: ReadonlyMap<number, string>;
       readonly backlog?: BacklogCount | undefined;
     },
     untouched: number,
@@ -201,6 +203,8 @@ export class LogReadyList extends ReadyList {
       for (const record of records) {
         const item = reader.ofRecord(record);
         item.message = copyOf(item.message);
+        const headers = stored.headers.get(record.offset);
+        if (headers !== undefined) restoreHeaders(item, headers);
         item.returns = returns.get(record.offset) ?? 0;
         item.isRedelivered = true;
         this.#trackUnfinished(item);
@@ -365,7 +369,14 @@ export class LogReadyList extends ReadyList {
     this.#taken = [];
     this.#reportedNext = this.#next;
     this.#unreportedWeight = 0;
-    return { from, next: this.#reportedNext, changes, held, backlog: this.#backlog };
+    return {
+      from,
+      next: this.#reportedNext,
+      changes,
+      held,
+      headers: this.#takeHeaders(changes),
+      backlog: this.#backlog,
+    };
   }
 
   protected override takeFresh(item: Item): void {
@@ -377,6 +388,17 @@ export class LogReadyList extends ReadyList {
     if (this.#taken.length > 2 * this.unfinished.size + 4096)
       this.#taken = this.#taken.filter((offset) => this.unfinished.has(offset));
     this.#taken.push(item.offset);
+  }
+
+  #takeHeaders(changes: readonly QueueChange[]): QueueAdvance['headers'] {
+    if (!this.#storage.placement.hasFormat(2)) return undefined;
+    const found: [number, string][] = [];
+    for (const [offset] of changes) {
+      const item = this.unfinished.get(offset);
+      const headers = item && takeChangedHeaders(item);
+      if (headers !== undefined) found.push([offset, headers]);
+    }
+    return found;
   }
 
   get #next(): number {

@@ -20,6 +20,8 @@ export interface Item {
   failures?: number;
   /** A consumer has added headers, so the message differs from its record. */
   isModified?: boolean;
+  /** The headers have changed since they were last reported to the progress log. */
+  hasUnreportedHeaders?: boolean;
 }
 
 /**

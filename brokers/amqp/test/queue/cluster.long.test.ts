@@ -5,7 +5,7 @@ import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
 import { DispatchedQueue } from '../../../common/src/queue/dispatched.ts';
 import { countReads } from '../../../common/test/count-reads.ts';
-import { AT_LEAST_ONCE, bodyOf, closeTestNodes, deadLetterTo, numbers, openStoreOn } from './test-node.ts';
+import { AT_LEAST_ONCE, bodyOf, closeTestNodes, deadLetterTo, fields, numbers, openStoreOn } from './test-node.ts';
 
 /** Longer than a handover takes. */
 const SLOW_WRITE_MS = 1000;
@@ -275,4 +275,17 @@ test('after a failover, a backlog is counted without reading it', async () => {
   await all[0].kill();
   expect(await last.ready()).toBe(39);
   expect(reads.bytes).toBeLessThan(500_000);
+});
+
+test('the headers that a consumer on another node has added survive a failover', async () => {
+  const { all, declare, move } = await start([1, 2, 3]);
+  const [, remote] = await declare('q');
+  await move('q', 1);
+  await remote.put('a');
+  (await remote.get()).settle('requeue', { headers: fields({ 'x-tries': 7 }) });
+  await expect.poll(() => remote.ready()).toBe(1);
+  await remote.held();
+  await all[0].kill();
+  await expect.poll(() => remote.ready(), { timeout: 20_000 }).toBe(1);
+  expect((await remote.get()).message.properties.headers).toEqual(fields({ 'x-tries': 7 }));
 });

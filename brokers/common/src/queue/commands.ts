@@ -9,7 +9,15 @@ import type { Member } from './queue-state.ts';
 import type { DispatcherEpoch, Source } from './records.ts';
 import type { Retried } from './retried.ts';
 import type { QueueChanges, QueueSettings } from './settings.ts';
-import type { Advance, DeadReason, DeliverableRange, Outcome, RetriedOffsets, Taken } from './window.ts';
+import type {
+  Advance,
+  ChangedHeaders,
+  DeadReason,
+  DeliverableRange,
+  Outcome,
+  RetriedOffsets,
+  Taken,
+} from './window.ts';
 
 interface Commands {
   /** Creates the queue if it does not exist. */
@@ -36,12 +44,14 @@ interface Commands {
   /** Dead-letters a message. Without `letter` the message is just dropped. */
   bury: [Source & { readonly offset: number; readonly letter: DeadLetterRecord | undefined }, boolean | RobustError];
   /**
-   * This command and the next four are for queues with a single dispatcher. Begins a new dispatcher epoch and returns
+   * This command and the next five are for queues with a single dispatcher. Begins a new dispatcher epoch and returns
    * it with the state that the previous dispatcher left, or null if the queue has not started in the topic.
    */
   takeTurn: [{ readonly topicId: string }, DispatcherEpoch | null];
   endTurn: [{ readonly topicId: string; readonly turn: DispatcherEpoch }, null];
   resume: [Source, Resumed | null];
+  /** Returns the changed headers of the first of these messages, as many as fit in one answer. Needs format 2. */
+  headers: [Source & { readonly offsets: readonly number[] }, readonly ChangedHeaders[]];
   /** Stores the dispatcher's progress. Returns the ack floor. */
   advance: [Source & Advance, number | null];
   /** Finishes messages atomically with their dead letters. Returns the offsets that are now finished. */
@@ -142,6 +152,8 @@ export interface Resumed {
   readonly unfinished: readonly (readonly [offset: number, deliveries: number])[];
   /** Those of them that the dispatcher has yet to dead-letter itself. */
   readonly held?: Advance['held'];
+  /** The offsets of those whose headers have changed, in ascending order. */
+  readonly modified?: readonly number[];
   readonly backlog?: Advance['backlog'];
 }
 

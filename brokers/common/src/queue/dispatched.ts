@@ -2,9 +2,10 @@ import { RobustError, type Shard, type Topic } from '@robustmq/core';
 import type { Publish } from '../state/machine.ts';
 import { type Ask, idOf, type Resumed } from './commands.ts';
 import { PAGE } from './entries.ts';
+import { MAX_HEADERS_LENGTH } from './progress.ts';
 import { sourceOf } from './receive.ts';
 import type { DispatcherEpoch } from './records.ts';
-import type { Advance } from './window.ts';
+import type { Advance, Change, ChangedHeaders } from './window.ts';
 
 /**
  * Maximum pages that one `advance` or `forward` command may change, so that its step stays within the record limit and
@@ -12,6 +13,8 @@ import type { Advance } from './window.ts';
  */
 const MAX_ADVANCE_PAGES = 64;
 const MAX_FORWARD_PAGES = 4;
+/** The most messages whose headers are asked for or stored in one command. */
+const HEADERS_PER_COMMAND = 500;
 
 /** A message to finish, and the dead letters to publish for it. */
 export interface Forwarded {
@@ -59,12 +62,28 @@ export class DispatchedQueue {
     return this.#ask(this.#id, 'resume', sourceOf(shard));
   }
 
+  /** Returns the changed headers of the messages that {@link resume} lists as modified, by offset. */
+  async headers(shard: Shard, offsets: readonly number[]): Promise<Map<number, string>> {
+    const all = new Map<number, string>();
+    for (let at = 0; at < offsets.length;) {
+      const asked = offsets.slice(at, at + HEADERS_PER_COMMAND);
+      const found = await this.#ask(this.#id, 'headers', { ...sourceOf(shard), offsets: asked });
+      for (const [offset, headers] of found) all.set(offset, headers);
+      const last = found.at(-1);
+      at += last === undefined ? asked.length : asked.indexOf(last[0]) + 1;
+    }
+    return all;
+  }
+
   /** Stores the dispatcher's progress. @returns the ack floor, or null if the queue was deleted */
   async advance(shard: Shard, advance: Advance): Promise<number | null> {
-    const { from, next, changes, held = [], backlog } = advance;
+    const { from, next, changes, held = [], headers = [], backlog } = advance;
     const heldAt = new Map(held.map((entry) => [entry[0], [entry]]));
+    const headersAt = new Map(headers.map((entry) => [entry[0], entry]));
     const sorted = changes.toSorted(([a], [b]) => a - b);
-    const pieces = splitByPages(sorted, ([offset]) => offset, MAX_ADVANCE_PAGES);
+    const pieces = splitByPages(sorted, ([offset]) => offset, MAX_ADVANCE_PAGES).flatMap((piece) =>
+      splitByHeaders(piece, headersAt),
+    );
     let floor: number | null = null;
     let reported = from;
     for (const [at, piece] of pieces.entries()) {
@@ -77,6 +96,9 @@ export class DispatchedQueue {
         changes: piece,
         ...(backlog && reached === next && { backlog }),
         ...(held.length > 0 && { held: piece.flatMap(([offset]) => heldAt.get(offset) ?? []) }),
+        ...(headers.length > 0 && {
+          headers: piece.map(([offset]) => headersAt.get(offset)).filter((each) => each !== undefined),
+        }),
       });
       reported = Math.max(reported, reached);
     }
@@ -129,4 +151,23 @@ function splitByPages<T>(all: readonly T[], offsetOf: (one: T) => number, pages:
     piece.push(one);
   }
   return [...pieces, piece];
+}
+
+/** Splits the changes, in their order, into groups whose headers fit in one command. Returns at least one group. */
+function splitByHeaders(changes: readonly Change[], headersAt: ReadonlyMap<number, ChangedHeaders>): Change[][] {
+  const pieces: Change[][] = [];
+  let piece = { changes: [] as Change[], count: 0, length: 0 };
+  for (const change of changes) {
+    const length = headersAt.get(change[0])?.[1].length;
+    if (length !== undefined) {
+      if (piece.count === HEADERS_PER_COMMAND || (piece.count > 0 && piece.length + length > MAX_HEADERS_LENGTH)) {
+        pieces.push(piece.changes);
+        piece = { changes: [], count: 0, length: 0 };
+      }
+      piece.count++;
+      piece.length += length;
+    }
+    piece.changes.push(change);
+  }
+  return [...pieces, piece.changes];
 }

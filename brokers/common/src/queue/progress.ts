@@ -8,7 +8,11 @@ import type { Answer } from '../state/reply.ts';
 import type { CommandOf } from './commands.ts';
 import { answer } from './manage.ts';
 import type { QueueState } from './queue-state.ts';
-import { topicRecord } from './records.ts';
+import { headersRecord, topicRecord } from './records.ts';
+import type { ChangedHeaders } from './window.ts';
+
+/** The total length of the changed headers in one command or answer. Those of a single message may exceed it. */
+export const MAX_HEADERS_LENGTH = 262_144;
 
 /**
  * Starts a new dispatcher epoch. The offsets saved by the previous dispatcher become stale once the new one delivers
@@ -40,13 +44,29 @@ export function resume(state: QueueState, command: CommandOf<'resume'>): Step<An
   const unfinished = (window?.entries() ?? []).filter(({ state }) => state !== 'dying');
   const next = window?.next ?? queue.startOf(command);
   const held = unfinished.flatMap(({ offset, heldFor }) => (heldFor === undefined ? [] : [[offset, heldFor] as const]));
+  const modified = unfinished.flatMap(({ offset }) => (window?.headers.has(offset) ? [offset] : []));
   return answer(command, {
     next,
     floor: window?.floor ?? next,
     unfinished: unfinished.map(({ offset, deliveries }) => [offset, deliveries] as const),
     ...(held.length > 0 && { held }),
+    ...(modified.length > 0 && { modified }),
     ...(window?.backlog && { backlog: window.backlog }),
   });
+}
+
+export function headers(state: QueueState, command: CommandOf<'headers'>): Step<Answer> {
+  const window = state.queues.get(command.queue)?.find(command);
+  const found: ChangedHeaders[] = [];
+  let length = 0;
+  for (const offset of command.offsets) {
+    const text = window?.headers.get(offset);
+    if (text === undefined) continue;
+    length += text.length;
+    if (found.length > 0 && length > MAX_HEADERS_LENGTH) break;
+    found.push([offset, text]);
+  }
+  return answer(command, found);
 }
 
 export function advance(state: QueueState, command: CommandOf<'advance'>): Step<Answer> {
@@ -56,6 +76,8 @@ export function advance(state: QueueState, command: CommandOf<'advance'>): Step<
   window.advance(command);
   // if another dispatcher got further, the count begins at the wrong offset
   const records = window.changes(command.next === window.next ? command.backlog : undefined);
+  for (const [offset, text] of command.headers ?? [])
+    if (window.get(offset)?.state === 'available') records.push(headersRecord(queue.id, window.source, offset, text));
   // without changes it only removes entries, which may fill any number of pages
   return { ...answer(command, window.floor, records), isDivisible: command.changes.length === 0 };
 }

@@ -25,7 +25,7 @@ import {
   reset,
   topics,
 } from './manage.ts';
-import { advance, endTurn, resume, takeTurn } from './progress.ts';
+import { advance, endTurn, headers, resume, takeTurn } from './progress.ts';
 import { QueueState, type QueueWindow } from './queue-state.ts';
 import type { Source } from './records.ts';
 import { figures, purge } from './report.ts';
@@ -63,7 +63,7 @@ export function queueMachine(env: QueueEnvironment): Machine<QueueState, QueueCo
         const window = state.due.take(now);
         if (window === undefined) break;
         window.expire(now);
-        records.push(...window.changes());
+        records.push(...window.changes(), ...window.headerDeletions(TICK_RECORDS));
         state.touch(window);
         const dying = window.deadLetterAt <= now ? window.dying(DEAD_LETTERS_PER_REQUEST) : [];
         if (dying.length === 0) continue;
@@ -79,7 +79,10 @@ export function queueMachine(env: QueueEnvironment): Machine<QueueState, QueueCo
       }
       return { records, out };
     },
-    loaded: (state) => void env.budget.states.add(state),
+    loaded(state) {
+      state.loaded();
+      env.budget.states.add(state);
+    },
     owed(state) {
       env.budget.states.delete(state);
       return [];
@@ -146,6 +149,8 @@ function handle(state: QueueState, command: QueueCommand, now: number, env: Queu
       return endTurn(state, command);
     case 'resume':
       return resume(state, command);
+    case 'headers':
+      return headers(state, command);
     case 'advance':
       return advance(state, command);
     case 'forward':

@@ -4,7 +4,7 @@ import { DueTimes } from '../state/due-times.ts';
 import type { StateRecord } from '../state/machine.ts';
 import { keyOf } from '../state/record-format.ts';
 import type { Entry } from './entries.ts';
-import { type DispatcherEpoch, nextRecord, pageRecord, readRecord, type Source } from './records.ts';
+import { type DispatcherEpoch, headersRecord, nextRecord, pageRecord, readRecord, type Source } from './records.ts';
 import { type QueueSettings, settingsWith } from './settings.ts';
 import { newQueueCounters, type QueueCounters } from './totals.ts';
 import { type BacklogCount, WINDOW_SIZE, Window } from './window.ts';
@@ -77,11 +77,34 @@ export class QueueWindow extends Window {
   readonly publishing: Set<number> = new Set();
   /** When to ask the host for dead letters again. Not stored. */
   deadLetterAt = 0;
+  /** The changed headers of unfinished messages, by offset. */
+  readonly headers: Map<number, string> = new Map();
+  /**
+   * The offsets of finished messages whose headers are still stored. Ticks delete them, because the step that finishes
+   * the messages may have no room for a record each.
+   */
+  readonly obsoleteHeaders: Set<number> = new Set();
 
   constructor(queue: Queue, source: Source) {
     super(queue.startOf(source));
     this.queue = queue;
     this.source = source;
+  }
+
+  override remove(offset: number): void {
+    super.remove(offset);
+    if (this.headers.delete(offset)) this.obsoleteHeaders.add(offset);
+  }
+
+  /** The records that delete obsolete headers. */
+  headerDeletions(limit: number): StateRecord[] {
+    const offsets = this.obsoleteHeaders.values().take(limit);
+    return [...offsets].map((offset) => headersRecord(this.queue.id, this.source, offset, null));
+  }
+
+  /** Whether the log has a record of this window. */
+  get isStored(): boolean {
+    return this.size + this.headers.size + this.obsoleteHeaders.size > 0 || this.storedNext !== undefined;
   }
 
   /** Pending dead letters that are not being written yet. */
@@ -146,7 +169,11 @@ export class QueueState {
     } else {
       const window = queue.window(record.source);
       if (record.kind === 'page') window.restore(record.page, record.entries);
-      else {
+      else if (record.kind === 'headers') {
+        window.obsoleteHeaders.delete(record.offset);
+        if (record.headers === null) window.headers.delete(record.offset);
+        else window.headers.set(record.offset, record.headers);
+      } else {
         window.backlog = record.backlog;
         window.lost = window.storedLost = record.lost;
         window.storedNext = record.next ?? undefined;
@@ -154,10 +181,17 @@ export class QueueState {
       }
       if (window.size > WINDOW_SIZE && queue.id.startsWith('queue:')) this.large.add(window);
       else this.large.delete(window);
-      if (window.size > 0 || window.storedNext !== undefined) this.touch(window);
+      if (window.isStored) this.touch(window);
       else this.#forget(window);
     }
     if (queue.own === undefined && queue.starts.size + queue.windows.size === 0) this.queues.delete(queue.id);
+  }
+
+  /** Finds the headers that the previous owner had yet to delete. */
+  loaded(): void {
+    for (const queue of this.queues.values())
+      for (const window of queue.windows.values())
+        for (const offset of window.headers.keys()) if (window.get(offset) === undefined) window.remove(offset);
   }
 
   touch(window: QueueWindow): void {
@@ -168,7 +202,8 @@ export class QueueState {
   next(): number {
     for (const window of this.#touched) {
       const at = Math.min(window.due, window.dying(1).length > 0 ? window.deadLetterAt : Number.POSITIVE_INFINITY);
-      if (at === Number.POSITIVE_INFINITY) this.due.delete(window);
+      if (window.obsoleteHeaders.size > 0) this.due.set(window, 0);
+      else if (at === Number.POSITIVE_INFINITY) this.due.delete(window);
       else this.due.set(window, at);
     }
     this.#touched.clear();

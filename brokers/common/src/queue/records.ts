@@ -6,6 +6,7 @@
  *     n queue, topic id, shard         the first offset that the queue has never examined, a count from there, and
  *                                      how many offsets were deleted before the queue had finished them
  *     w queue, topic id, shard, page   unfinished messages among 64 offsets; a step writes only changed pages
+ *     a queue, topic id, shard, offset the headers of an unfinished message that a consumer has changed (format 2)
  *     h topic id, shard, page          which of 1,024 dead letters were retried or dropped; a retry also marks its
  *                                      letter in the shard of its queue
  *
@@ -78,6 +79,16 @@ export function pageRecord(
   };
 }
 
+export function headersRecord(
+  queue: string,
+  { topicId, shard }: Source,
+  offset: number,
+  headers: string | null,
+): StateRecord {
+  const value = headers === null ? null : headersCodec.encode({ headers });
+  return { key: keyOf('a', queue, topicId, shard, offset), value };
+}
+
 /** `marks`: one bit per offset, starting with the lowest bit. */
 export function handledRecord({ topicId, shard }: Source, page: number, marks: bigint): StateRecord {
   const value = marks === 0n ? null : handledCodec.encode({ marks: marks.toString(16) });
@@ -108,6 +119,13 @@ export type ReadRecord =
       readonly page: number;
       readonly entries: readonly Entry[];
     }
+  | {
+      readonly kind: 'headers';
+      readonly queue: string;
+      readonly source: Source;
+      readonly offset: number;
+      readonly headers: string | null;
+    }
   | { readonly kind: 'handled'; readonly source: Source; readonly page: number; readonly marks: bigint };
 
 /** @throws CORRUPT, FORMAT_TOO_NEW */
@@ -129,6 +147,10 @@ export function readRecord({ key, value }: StateRecord): ReadRecord {
       const page = Number(last);
       const stored = value === null ? [] : pageCodec.decode(value, key).entries;
       return { kind: 'page', queue, source, page, entries: stored.map((entry) => entryOf(page, entry)) };
+    }
+    case 'a': {
+      const headers = value && headersCodec.decode(value, key).headers;
+      return { kind: 'headers', queue, source, offset: Number(last), headers };
     }
     case 'h': {
       const marks = value === null ? 0n : BigInt(`0x${handledCodec.decode(value, key).marks}`);
@@ -183,4 +205,5 @@ const nextCodec = checkedCodec<{ readonly next: number; readonly backlog?: Backl
 const pageCodec = checkedCodec<{ readonly entries: readonly StoredEntry[] }>('w', ({ entries }) =>
   Array.isArray(entries),
 );
+const headersCodec = checkedCodec<{ readonly headers: string }>('a', ({ headers }) => typeof headers === 'string');
 const handledCodec = checkedCodec<{ readonly marks: string }>('h', ({ marks }) => /^[0-9a-f]+$/.test(String(marks)));

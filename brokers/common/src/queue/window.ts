@@ -58,6 +58,9 @@ export type Outcome = 'accept' | 'release' | 'reject' | 'renew';
  */
 export type Change = readonly [offset: number, deliveries?: number, reason?: DeadReason];
 
+/** The headers that replace those of a message's record, in the dispatcher's own encoding. */
+export type ChangedHeaders = readonly [offset: number, headers: string];
+
 /** Everything from `from` up to `next` is done, except what `changes` leaves unfinished. */
 export interface Advance {
   readonly from: number;
@@ -65,6 +68,8 @@ export interface Advance {
   readonly changes: readonly Change[];
   /** Those of the unfinished messages in `changes` that the dispatcher has yet to dead-letter itself. */
   readonly held?: readonly (readonly [offset: number, reason: string])[] | undefined;
+  /** Those of the unfinished messages in `changes` whose headers have changed. Needs format 2. */
+  readonly headers?: readonly ChangedHeaders[] | undefined;
   /** Stored until `next` changes. */
   readonly backlog?: BacklogCount | undefined;
 }
