@@ -24,6 +24,7 @@ import {
 import type { SubscriptionRequest } from './session/port.ts';
 import { ReadCheck } from './session/read-check.ts';
 import type { Positions, StoredFilter, StoredShardOffset } from './session/records.ts';
+import { RetainedInFeed } from './session/retained-in-feed.ts';
 import { RetainedSender } from './session/retained-sender.ts';
 import { type ResendOptions, resend } from './session/send-again.ts';
 import type { Session } from './session/session.ts';
@@ -67,6 +68,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   /** Client events that are waiting for capacity. */
   #events: EventQueue<Outbound> | undefined;
   #retained: RetainedSender | undefined;
+  #retainedInFeed: RetainedInFeed | undefined;
   readonly #readCheck: ReadCheck;
   /**
    * For a persistent session, by filter: the start positions of a subscription that was made while the client had a
@@ -135,7 +137,12 @@ export class Subscriber implements DeliverySink, GroupMember {
     return this.#retained?.holdsBack(shard) !== true && this.#hasCapacityForRetained();
   }
 
-  take(delivery: Delivery | Outbound): void {
+  replacesRetained(delivery: Delivery): boolean {
+    return this.#retainedInFeed?.has(delivery) === true;
+  }
+
+  take(offered: Delivery | Outbound): void {
+    const delivery = this.#retainedInFeed?.take(offered) ?? offered;
     if (this.#sentBeforeCrash.size > 0 && this.#wasSentBeforeCrash(delivery)) return;
     if (this.#isForeign(delivery)) return;
     if (delivery.retain) this.onRetained?.(delivery.message.topic);
@@ -278,6 +285,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     this.#readCheck.unsubscribed(filter);
     this.#starts.delete(filter);
     this.#retained?.unsubscribed(filter);
+    this.#retainedInFeed?.unsubscribed(filter);
     const shared = this.#shared.get(filter);
     if (shared !== undefined) {
       this.#shared.delete(filter);
@@ -418,6 +426,10 @@ export class Subscriber implements DeliverySink, GroupMember {
     this.#retained ??= new RetainedSender(this.#session, this.#services, {
       room: () => this.#waitForCapacity(() => this.#hasCapacityForRetained()),
       take: (outbound) => this.#takeIfAllowed(outbound),
+      leaveToFeed: (subscription, message) => {
+        this.#retainedInFeed ??= new RetainedInFeed(this.inbox, this.#services);
+        return this.#retainedInFeed.adopt(subscription, message);
+      },
     });
     return this.#retained;
   }
@@ -509,7 +521,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     if (this.#session.client.expiry > 0 && (isNew || from !== undefined))
       this.#starts = withEntry(this.#starts, filter, feed.starts(this.inbox, subscription));
     if (wantsRetained(isNew) && this.#services.retained.isUsed && !this.inbox.closed)
-      await this.#retainedSender().add(subscription);
+      await this.#retainedSender().add(subscription, isNew && from === undefined);
   }
 
   async #joinGroup(

@@ -23,6 +23,8 @@ export interface DeliverySink {
   take(delivery: Delivery): void;
   /** Whether the sink sends this message of QoS 0 with QoS 1, so that it must not be dropped. */
   readonly needsAck?: ((message: Message) => boolean) | undefined;
+  /** Whether this message of QoS 0 is sent in place of a retained one, so that it must not be dropped. */
+  replacesRetained?(delivery: Delivery): boolean;
   /** Told of each message of QoS 0 that the sink misses, because it was away or too slow. */
   readonly onDropped?: ((name: string) => void) | undefined;
   /** By shard: the end of the messages that `onDropped` was told of, so that it is not told twice. */
@@ -102,6 +104,13 @@ export class Inbox {
   /** The start offset of a new subscription. Infinity until the shard's end is known. */
   startOf(tail: TailReader, subscription: Subscription): number {
     return this.#cursors.get(tail)?.since.get(subscription) ?? liveFrom(tail);
+  }
+
+  /** The lowest offset that a subscription has yet to be offered. Infinity if that is not known. */
+  nextOf(tail: TailReader, subscription: Subscription): number {
+    if (!tail.hasBegun || this.#startEpochs.get(subscription.filter)?.[shardKey(tail.shard)] !== undefined)
+      return UNKNOWN_OFFSET;
+    return Math.max(this.position(tail), this.#cursors.get(tail)?.since.get(subscription) ?? 0);
   }
 
   /** Where a subscription starts in the shards whose end was not known when it was made. */

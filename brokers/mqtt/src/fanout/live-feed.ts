@@ -201,6 +201,15 @@ export class LiveFeed {
     return found;
   }
 
+  /** The lowest offset of a shard that a subscription has yet to be offered. Infinity if there is none, or unknown. */
+  nextOf(inbox: Inbox, subscription: Subscription, shard: Shard): number {
+    const { filter } = subscription;
+    const tail = this.#tails.ofShard(shard);
+    const isRead =
+      tail !== undefined && inbox.subscriptions.get(filter) === subscription && this.#tails.isReadBy(filter, tail);
+    return isRead ? inbox.nextOf(tail, subscription) : Number.POSITIVE_INFINITY;
+  }
+
   /** The offset at which live delivery from a shard began. Infinity until the shard has responded. */
   firstOffset(shard: Shard): number {
     const tail = this.#tails.ofShard(shard);

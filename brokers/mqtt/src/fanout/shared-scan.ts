@@ -396,7 +396,8 @@ export class SharedScan {
     const behind = this.#cursors.get(inbox);
     if (behind === undefined) return; // the subscriber left during an earlier delivery
     const delivery = match.delivery(this.#tail, offset, message);
-    if (delivery.qos === 0 && !inbox.sink.needsAck?.(message) && this.#shouldDrop(behind, offset, message)) {
+    const mayDrop = delivery.qos === 0 && !inbox.sink.needsAck?.(message) && !inbox.sink.replacesRetained?.(delivery);
+    if (mayDrop && this.#shouldDrop(behind, offset, message)) {
       const { droppedTo } = inbox.sink;
       if (offset < (droppedTo?.get(this.#tail.shard) ?? 0)) return;
       droppedTo?.set(this.#tail.shard, offset + 1);

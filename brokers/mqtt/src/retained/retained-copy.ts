@@ -293,7 +293,8 @@ export class RetainedCopy {
   }
 
   #recordOf({ id }: RetainedSource, found: FoundMessage): KeyedRecord {
-    const record = messageRecord(id, found);
+    // in format 1, a node may send the offset's header to clients as a user property
+    const record = messageRecord(id, found, this.#options.storage.placement.hasFormat(2) ? found.offset : undefined);
     const limit = this.shard.topic.settings.maxMessageBytes - SPARE_BYTES;
     if (maxRecordBytes(record) <= limit) return record;
     const { topic } = found.message;

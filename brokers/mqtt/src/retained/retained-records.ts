@@ -3,12 +3,16 @@
  *
  *     n | name | topic id | shard    the name's latest retained message in this shard; empty payload if deleted
  *     r | topic id | shard           how far this shard has been copied
+ *
+ * From format 2 on, a message's first header is its offset in that shard.
  */
 
 import { utf8Text } from '@robustmq/broker-common';
 import { fromHeaders, type Message, type RecordAsMessage, toHeaders } from '@robustmq/broker-common/internal/mqtt';
 import type { RecordToWrite, StoredRecord } from '@robustmq/core';
 import { rowCodec } from '@robustmq/core/internal/meta';
+
+const OFFSET_HEADER = 'robust.mqtt.source-offset';
 
 /** A shard that messages are copied from. */
 export interface SourceId {
@@ -21,6 +25,8 @@ export interface RetainedMessage extends Message {
   readonly client: string | undefined;
   /** Shard and offset of its record in `__retained`. */
   readonly copy?: readonly [shard: number, offset: number];
+  /** Where it was published, if recorded. */
+  readonly source?: (SourceId & { readonly offset: number }) | undefined;
 }
 
 export type KeyedRecord = RecordToWrite & { readonly key: Uint8Array };
@@ -49,9 +55,14 @@ export function checkpointKey(source: SourceId): Uint8Array {
   return Buffer.from(`r\0${sourceText(source)}`);
 }
 
-export function messageRecord(source: SourceId, { message, client }: RecordAsMessage): KeyedRecord {
+export function messageRecord(
+  source: SourceId,
+  { message, client }: RecordAsMessage,
+  offset: number | undefined,
+): KeyedRecord {
   const { topic, payload: value, timestamp, qos, properties } = message;
-  const headers = toHeaders({ qos, retain: true, properties, client });
+  const own = toHeaders({ qos, retain: true, properties, client });
+  const headers = offset === undefined ? own : [{ key: OFFSET_HEADER, value: Buffer.from(String(offset)) }, ...own];
   return { key: messageKey(Buffer.from(topic), source), value, timestamp, headers };
 }
 
@@ -78,9 +89,16 @@ export function retainedMessage(
   if (key === null || value === null || value.length === 0) return undefined;
   const [, topic, topicId, shard] = utf8Text(key)?.split('\0') ?? [];
   if (topic === undefined || topicId === undefined) return undefined;
-  const { qos, client, properties } = fromHeaders(headers);
-  const copy = [homeOf({ topicId, shard: Number(shard) }), offset] as const;
-  return { message: { topic, payload: value, qos, retain: true, timestamp, properties, client, copy }, topicId };
+  const id = { topicId, shard: Number(shard) };
+  const [first] = headers;
+  const source =
+    first?.key === OFFSET_HEADER && first.value ? { ...id, offset: Number(utf8Text(first.value)) } : undefined;
+  const { qos, client, properties } = fromHeaders(source === undefined ? headers : headers.slice(1));
+  const copy = [homeOf(id), offset] as const;
+  return {
+    message: { topic, payload: value, qos, retain: true, timestamp, properties, client, copy, source },
+    topicId,
+  };
 }
 
 const checkpointCodec = rowCodec<{ readonly offset: number }>('r', 1, ({ offset, ...rest }) => {

@@ -26,11 +26,15 @@ export interface RetainedSink {
   room(): Promise<boolean>;
   /** @returns false when the client may not read the message */
   take(outbound: Outbound): boolean;
+  /** Whether the subscription gets the message from the live feed instead. */
+  leaveToFeed(subscription: Subscription, message: RetainedMessage): Promise<boolean>;
 }
 
 /** The retained messages of one subscription. */
 interface Job {
   readonly subscription: Subscription;
+  /** The subscription is new and has asked for no history, so its live messages were all published after it. */
+  readonly startsNow?: boolean;
   /** Names that an earlier connection left in flight. */
   readonly inFlight: ReadonlySet<string | undefined> | undefined;
   /**
@@ -85,13 +89,13 @@ export class RetainedSender {
 
   /**
    * The SUBACK must wait for the promise. A later lookup would also find a message that was published after the SUBACK,
-   * and the client would get it twice. To bound memory, only the first piece of one subscription is read this early.
-   * Never rejects.
+   * and the client would get it as retained. To bound memory, only the first piece of one subscription is read this
+   * early. Never rejects.
    */
-  async add(subscription: Subscription): Promise<void> {
+  async add(subscription: Subscription, startsNow: boolean): Promise<void> {
     const isPersistent = subscription.qos > 0 && this.#session.client.expiry > 0;
     const sent = isPersistent ? '' : undefined;
-    const job: Job = { subscription, inFlight: undefined, sent, queued: 0, isRead: false };
+    const job: Job = { subscription, startsNow, inFlight: undefined, sent, queued: 0, isRead: false };
     const isFirst = !this.#isBusy;
     this.#add(job);
     if (!isFirst) return;
@@ -194,6 +198,7 @@ export class RetainedSender {
     for await (const messages of this.#piecesOf(job))
       for (const message of messages) {
         if (inFlight !== undefined && (message.qos === 0 || inFlight.has(message.topic))) continue;
+        if (job.startsNow && (await this.#sink.leaveToFeed(job.subscription, message))) continue;
         if (!(await this.#sink.room())) return false;
         this.#queue(job, message);
       }
