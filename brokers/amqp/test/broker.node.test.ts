@@ -9,6 +9,7 @@ import { MemoryShare } from '@robustmq/core/internal/runtime';
 import { MemoryMeta } from '@robustmq/core/testing';
 import amqp from 'amqplib';
 import { expect, onTestFinished, test } from 'vitest';
+import { FakeStorage } from '../../common/test/fake-storage.ts';
 import { AmqpBroker } from '../src/broker.ts';
 import { HEADER, SETTINGS } from './v091/peer.ts';
 import { ScriptedHost } from './v091/scripted-host.ts';
@@ -31,7 +32,7 @@ async function start(anonymous = 'refused', listener = {}) {
       authenticator: access,
       accessControl: access,
       config: { ...SETTINGS, listeners: [{ host: '127.0.0.1', port: 0, ...listener }] },
-      storage: {},
+      storage: new FakeStorage(),
       memory: new MemoryShare('inflight', 2 ** 26),
       metrics: { counter: () => ({ value: 0 }), gauge: () => {} },
     },

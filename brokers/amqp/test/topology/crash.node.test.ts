@@ -2,6 +2,7 @@ import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/
 import { fakeAuthorizer } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
+import { FakeStorage } from '../../../common/test/fake-storage.ts';
 import { AmqpError } from '../../src/errors.ts';
 import { NO_FIELDS } from '../../src/model/message.ts';
 import { openVirtualHosts } from '../../src/topology/virtual-hosts.ts';
@@ -32,7 +33,7 @@ async function open(meta, topics, step = (write) => write()) {
     logger: silentLogger,
     metrics: noopMetrics,
     node: { id: 1 },
-    storage: { topic: () => undefined },
+    storage: new FakeStorage(),
     authorizer: fakeAuthorizer(),
     meta: {
       ...Object.fromEntries(['get', 'list', 'watch'].map((name) => [name, meta[name].bind(meta)])),

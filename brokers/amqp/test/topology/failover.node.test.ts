@@ -2,6 +2,7 @@ import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { until } from '../../../../test/support/wait.ts';
+import { FakeStorage } from '../../../common/test/fake-storage.ts';
 import { NO_FIELDS } from '../../src/model/message.ts';
 import { Catalog } from '../../src/topology/catalog.ts';
 import { Topology } from '../../src/topology/topology.ts';
@@ -29,7 +30,8 @@ async function openCluster() {
         return await handlers.get(node)(request, id);
       },
     };
-    const storage = { topic: () => undefined, placement: { nodes: () => [...up].map((node) => ({ id: node })) } };
+    const storage = new FakeStorage();
+    storage.placement.nodes = () => [...up].map((node) => ({ id: node }));
     const world = { clock: systemClock, random: systemRandom, logger: silentLogger, metrics: noopMetrics };
     const topology = new Topology({ ...world, config: {}, node: { id }, nodes, storage }, meta, store);
     await topology.open();
