@@ -1,6 +1,6 @@
 import type { Shard, Topic } from '@robustmq/core';
 import { rowsOf } from '@robustmq/core/internal/meta';
-import { type MemoryPool, Semaphore } from '@robustmq/core/internal/runtime';
+import { lruCache, type MemoryPool, Semaphore } from '@robustmq/core/internal/runtime';
 import { shardKey } from '../log/shard-key.ts';
 import { HEAD_PREFIX, headCodec } from './head-row.ts';
 import { RunStore } from './run-store.ts';
@@ -30,8 +30,8 @@ export class LogIndex {
   readonly #merges = new Semaphore(1);
   /** By topic id: the function that stops following its shards. */
   readonly #followed = new Map<string, () => void>();
-  /** By {@link shardKey}, in the order of {@link open}. */
-  readonly #indexes = new Map<string, ShardIndex>();
+  /** By {@link shardKey}. Only {@link open} counts as a use. */
+  readonly #indexes = lruCache<string, ShardIndex>(MAX_SHARDS, (index) => index.close());
 
   constructor(options: LogIndexOptions) {
     this.#options = options;
@@ -62,12 +62,12 @@ export class LogIndex {
       if (!matches(id)) continue;
       stop();
       this.#followed.delete(id);
-      for (const source of this.#indexes.keys()) if (source.startsWith(`${id}/`)) this.#drop(source);
+      for (const source of [...this.#indexes.keys()]) if (source.startsWith(`${id}/`)) this.#drop(source);
     }
   }
 
   get(source: string): ShardIndex | undefined {
-    return this.#indexes.get(source);
+    return this.#indexes.peek(source);
   }
 
   /** The topic must be followed. At the limit, this closes the index that was used least recently. */
@@ -83,10 +83,7 @@ export class LogIndex {
         shapes: () => shapesOf(shard.topic.name),
         maxRecentEntries: () => Math.min(MAX_SHARD_ENTRIES, recentBytes / BYTES_PER_ENTRY / this.#indexes.size),
       });
-    this.#indexes.delete(source);
     this.#indexes.set(source, index);
-    const [oldest = source] = this.#indexes.keys();
-    if (this.#indexes.size > MAX_SHARDS) this.#drop(oldest);
     return index;
   }
 
@@ -106,7 +103,7 @@ export class LogIndex {
   }
 
   #drop(source: string): void {
-    this.#indexes.get(source)?.close();
+    this.#indexes.peek(source)?.close();
     this.#indexes.delete(source);
   }
 }

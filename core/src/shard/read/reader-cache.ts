@@ -1,5 +1,8 @@
 import type { SegmentReader } from '../../engine.ts';
 import { isStorageError } from '../../runtime/errors.ts';
+import { lruCache } from '../../runtime/lru-cache.ts';
+
+const MAX_READERS = 256;
 
 interface Entry {
   readonly opening: Promise<SegmentReader>;
@@ -10,12 +13,7 @@ interface Entry {
 
 /** A node-wide LRU cache of open readers of sealed segments. */
 export class ReaderCache {
-  readonly #limit: number;
-  readonly #entries = new Map<string, Entry>();
-
-  constructor(limit = 256) {
-    this.#limit = limit;
-  }
+  readonly #entries = lruCache<string, Entry>(MAX_READERS, (entry) => this.#discard(entry));
 
   get size(): number {
     return this.#entries.size;
@@ -42,11 +40,10 @@ export class ReaderCache {
   }
 
   /** Forgets a reader: the segment was replaced or deleted, or the reader failed. */
-  drop(key: string, entry: Entry | undefined = this.#entries.get(key)): void {
+  drop(key: string, entry: Entry | undefined = this.#entries.peek(key)): void {
     if (entry === undefined) return;
-    if (this.#entries.get(key) === entry) this.#entries.delete(key);
-    entry.dropped = true;
-    this.#closeIfUnused(entry);
+    if (this.#entries.peek(key) === entry) this.#entries.delete(key);
+    this.#discard(entry);
   }
 
   async close(): Promise<void> {
@@ -57,20 +54,17 @@ export class ReaderCache {
 
   #take(key: string, open: () => Promise<SegmentReader>): Entry {
     const known = this.#entries.get(key);
-    if (known !== undefined) {
-      this.#entries.delete(key); // move it to the end: the map is in order of last use
-      this.#entries.set(key, known);
-      return known;
-    }
+    if (known !== undefined) return known;
     const opening = open();
     opening.catch(() => {}); // the entry's users get the error
     const entry: Entry = { opening, users: 0, dropped: false };
     this.#entries.set(key, entry);
-    for (const [oldest, candidate] of this.#entries) {
-      if (this.#entries.size <= this.#limit) break;
-      if (oldest !== key) this.drop(oldest, candidate);
-    }
     return entry;
+  }
+
+  #discard(entry: Entry): void {
+    entry.dropped = true;
+    this.#closeIfUnused(entry);
   }
 
   #closeIfUnused(entry: Entry): void {
