@@ -26,9 +26,11 @@ import { VERSION } from '../version.ts';
 import type { NodeEngine } from './engine-facts.ts';
 import type { FeatureSteps } from './feature-steps.ts';
 import { HiddenSecrets } from './hidden-secrets.ts';
+import { isNodeLogger } from './logger.ts';
 import type { NodeEngines } from './node-engines.ts';
 import { NodeFormat } from './node-format.ts';
 import type { ClusterLinks } from './node-links.ts';
+import { withSummaries } from './program-logger.ts';
 import { type NodeStatus, Readiness } from './readiness.ts';
 import { Shutdown } from './shutdown.ts';
 import { StartSteps } from './start-steps.ts';
@@ -36,6 +38,7 @@ import { firstPasswordText } from './start-up-message.ts';
 
 /** A node's external dependencies, which tests and embedding programs can replace. */
 export interface NodeWorld {
+  /** Gets a warning or error once, and its repeats as summaries with the field `repeated`. */
   readonly logger: Logger;
   readonly clock?: Clock;
   readonly random?: Random;
@@ -87,8 +90,8 @@ export class NodeParts {
   readonly #startedAt: number;
 
   constructor(config: Config, world: NodeWorld, memoryPlan: MemoryPlan = new MemoryPlan(config)) {
-    const { logger } = world;
     const clock = world.clock ?? systemClock;
+    const logger = isNodeLogger(world.logger) ? world.logger : withSummaries(world.logger, clock);
     this.config = config;
     this.world = world;
     this.machineClock = clock;
@@ -108,6 +111,7 @@ export class NodeParts {
     this.signal = world.signal ?? this.expedite.signal;
     this.steps = new StartSteps({ clock, logger, signal: this.signal, onStep: (what) => (this.readiness.step = what) });
     this.shutdown = new Shutdown({ clock, logger, drainTimeoutMs: config.node.drainTimeoutMs });
+    this.shutdown.add('log', async () => logger.flush());
     this.nodeId = config.node.id;
   }
 
