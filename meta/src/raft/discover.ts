@@ -14,8 +14,6 @@ import { DISK, toJson } from './peer-calls.ts';
 import { NoResponseError, requestJoin } from './request-join.ts';
 
 const ROUND_MS = 300;
-/** The reason for waiting is logged when it changes, and repeated at this interval. */
-const REMINDER_MS = 60_000;
 
 export interface Discovery {
   readonly token: string;
@@ -54,7 +52,6 @@ class Search {
   readonly #links: NodeLinks;
   #tls: RaftMetaOptions['tls'];
   #detail = '';
-  #loggedAt = 0;
 
   constructor(self: Candidate, token: string, options: RaftMetaOptions) {
     const { tls, clock = systemClock, random = systemRandom } = options;
@@ -142,12 +139,8 @@ class Search {
   }
 
   #report(reason: string): void {
-    const { clock, logger } = this.#options;
-    const detail = `waiting for the cluster: ${reason}`;
-    if (detail === this.#detail && clock.monotonic() - this.#loggedAt < REMINDER_MS) return;
-    this.#detail = detail;
-    this.#loggedAt = clock.monotonic();
-    logger.warn({}, detail);
+    this.#detail = `waiting for the cluster: ${reason}`;
+    this.#options.logger.warn({}, this.#detail);
   }
 }
 

@@ -52,7 +52,6 @@ const ANNOUNCE_MS = 2000;
 const REDIAL_MS = 250;
 /** Well above the time for which the others take a process that has lost power to be running. */
 const DUPLICATE_POLLS = 16;
-const REFUSAL_LOG_INTERVAL_MS = 60_000;
 
 const RAFT = 'meta.raft';
 const PROPOSE = 'meta.propose';
@@ -107,7 +106,6 @@ export class MemberHost {
   #isRemoved = false;
   #isAnnouncing = false;
   #duplicatePolls = 0;
-  #refusalLoggedAt = Number.NEGATIVE_INFINITY;
   #health = '';
   #pollTimer: Timer;
   #opening: Promise<void> | undefined;
@@ -218,15 +216,14 @@ export class MemberHost {
   }
 
   async #checkClient(node: number, disk: string): Promise<void> {
-    const { clock, logger } = this.#options;
+    const { logger } = this.#options;
     try {
       await refuseForeignClient(this.#serving(), node, disk);
     } catch (err) {
-      const isForeign = err instanceof RobustError && err.code === 'DATA_FOREIGN';
-      if (isForeign) this.#refused.add(node, `${err.message}. ${err.hint}`);
-      if (isForeign && clock.monotonic() - this.#refusalLoggedAt >= REFUSAL_LOG_INTERVAL_MS) {
-        this.#refusalLoggedAt = clock.monotonic();
-        logger.warn({ why: `${err.message}. ${err.hint}` }, 'a node of another cluster was refused');
+      if (err instanceof RobustError && err.code === 'DATA_FOREIGN') {
+        const why = `${err.message}. ${err.hint}`;
+        this.#refused.add(node, why);
+        logger.warn({ why }, 'a node of another cluster was refused');
       }
       throw err;
     }

@@ -25,7 +25,6 @@ import { releaseFinished } from './trimming.ts';
 const PAUSE_MS = 20;
 const RETRY_MS = 250;
 const STOP_TIMEOUT_MS = 5000;
-const WARN_EVERY_MS = 60_000;
 /**
  * How often the queue's retention hold on its topic is advanced to the queue's position, if acknowledged messages are
  * kept forever.
@@ -48,7 +47,6 @@ export class ProgressWriter {
   /** Never rejects. */
   #lastProgressWrite: Promise<void> | undefined;
   #trimTimer: Timer | undefined;
-  #warnedAt = Number.NEGATIVE_INFINITY;
   #isFailing = false;
   #isStopped = false;
 
@@ -193,10 +191,7 @@ export class ProgressWriter {
   }
 
   #logFailure(err: unknown, message = 'failed to write the state or a dead letter of a queue; retrying'): void {
-    const { clock, logger } = this.#shared;
-    if (this.#isStopped || clock.monotonic() - this.#warnedAt < WARN_EVERY_MS) return;
-    this.#warnedAt = clock.monotonic();
-    logger.warn({ err, queue: this.#spec.identity.name }, message);
+    if (!this.#isStopped) this.#shared.logger.warn({ err, queue: this.#spec.identity.name }, message);
   }
 }
 

@@ -38,7 +38,6 @@ const RETRY_MS = 10;
 const WATCH_RETRY_MS = 100;
 /** How long the cached count of messages waiting on other nodes stays valid. */
 const COUNT_TTL_MS = 1000;
-const WARNING_INTERVAL_MS = 60_000;
 const LATENESS_BUCKETS = [0.01, 0.025, 0.05, 0.1, 0.25, 1, 10, 60, 600];
 
 type HostRequest =
@@ -72,7 +71,6 @@ export class DelayedHost {
   readonly #host: CoordinatorHost<DelayedState, DelayedCommand, DelayedOut>;
   #unregisterService: (() => void) | undefined;
   #remote = { count: 0, askAt: Number.NEGATIVE_INFINITY };
-  #warnAt = Number.NEGATIVE_INFINITY;
 
   /** Stored messages are loaded in the background. @throws META_UNAVAILABLE */
   static async open(options: DelayedMessagesOptions): Promise<DelayedHost> {
@@ -177,7 +175,7 @@ export class DelayedHost {
     else if (out.type === 'dropped') this.#counters.dropped.value++;
     else if (out.type === 'postponed') this.#postponed(out.count, out.error);
     else if (out.type === 'held')
-      this.#warn(
+      this.#options.logger.warn(
         { user: out.user, topic: out.topic },
         'delayed messages are held: their user may no longer write to the topic',
       );
@@ -189,14 +187,7 @@ export class DelayedHost {
 
   #postponed(count: number, err: unknown): void {
     this.#counters.postponed.value += count;
-    this.#warn({ err }, 'cannot deliver delayed messages; retrying');
-  }
-
-  #warn(fields: object, message: string): void {
-    const { clock, logger } = this.#options;
-    if (clock.monotonic() < this.#warnAt) return;
-    this.#warnAt = clock.monotonic() + WARNING_INTERVAL_MS;
-    logger.warn(fields, message);
+    this.#options.logger.warn({ err }, 'cannot deliver delayed messages; retrying');
   }
 
   #serve(index: number, state: DelayedState, from: number): void {

@@ -39,8 +39,6 @@ const READ_BYTES = 262_144;
 const MAX_REMEMBERED_SHARDS = 10_000;
 /** Limit on the bytes of a window's dead letters that are being written at once. The last dead letter may exceed it. */
 const CHUNK_BYTES = 512 * 1024;
-/** Minimum interval between warnings that dead letters cannot be written. */
-const WARN_EVERY_MS = 60_000;
 /** How long a retry waits for room in its queue. */
 const ROOM_TIMEOUT_MS = 3000;
 const NOT_RETRIED = {
@@ -79,7 +77,6 @@ export class DeadLetters {
   readonly #writing = new Map<string, PendingDeadLetters | undefined>();
   /** By shard, an offset below which no dead letter is pending, so that a listing does not read those records again. */
   readonly #pendingFrom = new Map<string, number>();
-  #warnedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: DeadLettersOptions) {
     this.#options = options;
@@ -279,11 +276,8 @@ export class DeadLetters {
   }
 
   #reportFailure(queue: string, err: unknown): void {
-    const { clock, logger } = this.#options;
     this.#counters.failures.value++;
-    if (clock.monotonic() - this.#warnedAt < WARN_EVERY_MS) return;
-    this.#warnedAt = clock.monotonic();
-    logger.warn({ err, queue }, 'cannot write dead letters; retrying');
+    this.#options.logger.warn({ err, queue }, 'cannot write dead letters; retrying');
   }
 
   #buildDeadLetter(target: Topic, message: StoredRecord, history: History): DeadLetterRecord {

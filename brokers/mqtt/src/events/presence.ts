@@ -158,14 +158,15 @@ export class Presence {
   async #retry(call: () => Promise<unknown>): Promise<void> {
     const { clock, logger } = this.#options.ctx;
     const { signal } = this.#stop;
-    for (let warnAt = clock.monotonic() + WARN_AFTER_MS; !signal.aborted; await sleep({ clock, signal }, RETRY_MS))
+    const warnAt = clock.monotonic() + WARN_AFTER_MS;
+    while (!signal.aborted)
       try {
         await call();
         return;
       } catch (err) {
-        if (clock.monotonic() < warnAt) continue;
-        warnAt = Number.POSITIVE_INFINITY;
-        logger.warn({ err }, 'cannot store presence; retrying. Check that every node has the setting presence: true');
+        if (clock.monotonic() >= warnAt)
+          logger.warn({ err }, 'cannot store presence; retrying. Check that every node has the setting presence: true');
+        await sleep({ clock, signal }, RETRY_MS);
       }
   }
 
