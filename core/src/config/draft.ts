@@ -36,17 +36,15 @@ interface PluginVariable {
  */
 export class Draft {
   readonly root: JsonObject;
-  /** @internal */
   readonly expansions: Expansion[] = [];
-  /** @internal The paths of values that consist only of `$NAME`, where that variable is set. */
+  /** The paths of values that consist only of `$NAME`, where that variable is set. */
   readonly unbraced: Path[] = [];
-  /** @internal The variables that the file refers to, also in values that are overridden. */
+  /** The variables that the file refers to, also in values that are overridden. */
   readonly referenced: Set<string> = new Set();
-  /** @internal See `unexpandedForms`. */
+  /** See `unexpandedForms`. */
   readonly unexpandedAdminPasswords: string[] = [];
-  /** @internal */
   readonly pluginVariables: PluginVariable[] = [];
-  /** @internal The schemas that parts were validated against, also in a clone. They mark the secrets. */
+  /** The schemas that parts were validated against, also in a clone. They mark the secrets. */
   schemas: { readonly base: Path; readonly schema: JsonSchema }[] = [];
   /** The origins of values and of their keys, indexed by {@link pointer}. */
   readonly #values: Map<string, Origin> = new Map();
@@ -106,7 +104,7 @@ export class Draft {
     return true;
   }
 
-  /** @internal Changes a value, and keeps its origin. */
+  /** Changes a value, and keeps its origin. */
   replace(path: Path, value: Json): void {
     assign(this.get(path.slice(0, -1)) ?? null, path.at(-1) ?? '', value);
   }
