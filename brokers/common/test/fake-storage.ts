@@ -26,7 +26,6 @@ import {
   type TopicSettings,
 } from '@robustmq/core';
 import { checkBatch } from '@robustmq/core/internal/batch';
-import { SharedServices } from '@robustmq/core/internal/runtime';
 import { Readers } from '@robustmq/core/internal/shard';
 import { flatName } from '@robustmq/core/internal/topics';
 import type { TopicPolicy } from '../../../core/src/settings/policy.ts';
@@ -60,7 +59,7 @@ export class FakeStorage implements StorageAdapter {
   readonly services = {
     readers: new Readers({ clock: systemClock, metrics: noopMetrics, signal: new AbortController().signal }),
     mirrors: { reservedFor: () => undefined },
-    brokers: new SharedServices(),
+    brokers: {},
   };
 
   /** A standalone node with one engine. */

@@ -13,7 +13,8 @@ import {
   watchIsolation,
 } from '@robustmq/broker-common/internal/net';
 import { Queues } from '@robustmq/broker-common/internal/queue';
-import { addLateRouter, CatchAllNames, reserveTopics } from '@robustmq/broker-common/internal/topics';
+import { brokerServicesOf } from '@robustmq/broker-common/internal/services';
+import { addLateRouter, reserveTopics } from '@robustmq/broker-common/internal/topics';
 import type { Broker, BrokerContext, ConnectedClients, Listener, Principal, RetainedStore } from '@robustmq/core';
 import { MAX_DECOMPRESSED_BYTES } from '@robustmq/core/internal/batch';
 import { hasOtherStores } from '@robustmq/core/internal/cluster';
@@ -274,12 +275,11 @@ export class MqttBroker implements Broker {
     const broker: MqttBroker = new MqttBroker(ctx, mapping, retained);
     broker.#history = history;
     if (history !== undefined) history.onChange = () => broker.#feed.remap();
-    const names = new CatchAllNames({
+    brokerServicesOf(storage).catchAllNames = {
       topic: mapping.catchAll,
       mayHold: (topic, filter) => mapping.mayHold(topic, filter),
       userOf: (name) => userOfName(ctx, broker.#services, name),
-    });
-    servicesOf(storage).brokers.set(CatchAllNames, names);
+    };
     try {
       ctx.authenticator?.onChange(() => void broker.#recheckPermissions());
       await broker.#bridges.start(broker.#services, broker.#readers);

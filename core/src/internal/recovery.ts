@@ -4,7 +4,7 @@ export { skipLostCommits } from '../recovery/lost-commits.ts';
 export { skipLostTails } from '../recovery/restored-disk.ts';
 export { historyOfEpoch } from '../recovery/skips.ts';
 export { followWalEnd, type WalEndContext } from '../recovery/wal-end.ts';
-export { FirstCluster, readOrigin } from '../snapshot/origin-row.ts';
+export { readFirstClusterId, readOrigin } from '../snapshot/origin-row.ts';
 export { resumeFromBackup } from '../snapshot/takeover/resume-from-backup.ts';
 export type { ResumedStore } from '../snapshot/takeover/resume-shard.ts';
 export {

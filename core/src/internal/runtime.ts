@@ -33,7 +33,6 @@ export { type MemoryPool, openShare, registerPools } from '../runtime/memory-poo
 export { decodeNodeMessage, encodeNodeMessage, type NodeMessage } from '../runtime/node-message.ts';
 export type { Problem } from '../runtime/problem.ts';
 export { packError, type SerializedError, unpackError } from '../runtime/serialized-error.ts';
-export { SharedServices } from '../runtime/shared-services.ts';
 export { splitBySize } from '../runtime/split-by-size.ts';
 export { didYouMean } from '../runtime/suggest.ts';
 export { loopUtilization } from '../runtime/system.ts';

@@ -17,11 +17,8 @@ export function originRow(origin: Origin): { key: string; value: Uint8Array } {
   return { key: KEY, value: codec.encode(origin) };
 }
 
-/** A shared service: the first cluster that this one has taken over from, by whose id other systems know it. */
-export class FirstCluster {
-  readonly id: string | undefined;
-
-  constructor(origin: Origin | undefined) {
-    this.id = origin?.isDrill ? origin.replaces[0] : origin?.root;
-  }
+/** The id of the first cluster that this one has taken over from, by which other systems know it. */
+export async function readFirstClusterId(meta: Meta): Promise<string | undefined> {
+  const origin = await readOrigin(meta);
+  return origin?.isDrill ? origin.replaces[0] : origin?.root;
 }

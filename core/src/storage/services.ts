@@ -2,7 +2,6 @@ import type { StorageAdapter } from '../adapter.ts';
 import type { RestoreChecks } from '../archive/restore-checks.ts';
 import type { SchemaCopies } from '../archive/schema-copies.ts';
 import type { Mirrors } from '../mirror/mirrors.ts';
-import type { SharedServices } from '../runtime/shared-services.ts';
 import type { Holds } from '../settings/hold.ts';
 import type { Pins } from '../shard/pins.ts';
 import type { Readers } from '../shard/readers/readers.ts';
@@ -19,8 +18,11 @@ export interface StorageServices {
   readonly restoreChecks: RestoreChecks;
   readonly schemaCopies: SchemaCopies;
   readonly mirrors: Mirrors;
-  /** What the brokers on this storage share with each other, such as their queues. Core knows none of it. */
-  readonly brokers: SharedServices;
+  /**
+   * What the brokers on this storage share with each other. It starts empty, and core knows none of its members: the
+   * package that owns a member declares its type, as `BrokerServices` in brokers/common does.
+   */
+  readonly brokers: object;
 }
 
 export function servicesOf(storage: StorageAdapter): StorageServices {

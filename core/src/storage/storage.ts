@@ -36,7 +36,6 @@ import { Pace } from '../runtime/async/pace.ts';
 import { sleep } from '../runtime/async/sleep.ts';
 import { settlesWithin } from '../runtime/async/timeout.ts';
 import { StorageError } from '../runtime/errors.ts';
-import { SharedServices } from '../runtime/shared-services.ts';
 import type { Timer } from '../runtime/world.ts';
 import type { DeleteOptions } from '../settings/hold.ts';
 import { policyFor, type TopicPolicy, type TopicRule } from '../settings/policy.ts';
@@ -196,7 +195,7 @@ class NodeStorage implements InternalStorage {
       restoreChecks: this.#manifests.checks,
       schemaCopies: this.#manifests.schemas,
       mirrors: new Mirrors(this.#environment, this.#table, this.#changes, this.#shards, listed),
-      brokers: new SharedServices(),
+      brokers: {},
     };
     this.#background = new Background({
       environment: this.#environment,

@@ -1,7 +1,6 @@
-import { type QueueContents, QueueLookup } from '@robustmq/broker-common/internal/queue';
+import { brokerServicesOf, type QueueContents } from '@robustmq/broker-common/internal/services';
 import { RobustError, type Shard, type StorageAdapter, systemClock } from '@robustmq/core';
 import { Pace } from '@robustmq/core/internal/runtime';
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { recordsIn } from '../features/records/record-lines.ts';
 import { type RecordJson, toJson } from '../features/records/record-to-json.ts';
 
@@ -13,11 +12,7 @@ const MAX_JSON_BYTES = 64 * MiB;
 export async function readRecords(storage: StorageAdapter, name: string, vhost?: string): Promise<RecordJson[]> {
   if (typeof name !== 'string') throw new RobustError('USAGE', 'records needs the name of a topic or queue');
   const isTopic = vhost === undefined && storage.topic(name) !== undefined;
-  const contents = isTopic
-    ? name
-    : await servicesOf(storage)
-        .brokers.get(QueueLookup)
-        ?.contentsOf(vhost ?? '/', name);
+  const contents = isTopic ? name : await brokerServicesOf(storage).queueLookup?.contentsOf(vhost ?? '/', name);
   const records: RecordJson[] = [];
   let bytes = 0;
   for await (const record of recordsOf(storage, contents ?? [])) {

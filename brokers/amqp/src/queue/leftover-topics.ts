@@ -6,7 +6,6 @@ import { type BrokerContext, isStorageError, type Topic } from '@robustmq/core';
 import { lagFrom } from '@robustmq/core/internal/broker';
 import { Backoff, Semaphore, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import { type DeleteOptions, getTopicHold } from '@robustmq/core/internal/settings';
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { firstOwed } from './trimming.ts';
 
 /** How long the deletion of a queue waits for the topic's shards and readers. Without an answer, the topic stays. */
@@ -118,7 +117,7 @@ export class LeftoverTopics {
       return waitsForRetention || (await firstOwed(storage, shard, offsets.committed)) !== undefined;
     });
     if ((await Promise.all(answers)).includes(true)) return true;
-    const queues = servicesOf(storage).brokers.get(Queues);
+    const queues = Queues.of(storage);
     return hasHadRecords && queues !== undefined && (await queues.unfinishedLetters.mayReturnTo(topic));
   }
 

@@ -1,8 +1,8 @@
 /** Reports the AMQP queues and streams of this node to operators. */
 
-import { mergeByAge, peekShards, type QueueContents, QueueLookup } from '@robustmq/broker-common/internal/queue';
+import { mergeByAge, peekShards } from '@robustmq/broker-common/internal/queue';
+import { brokerServicesOf, type QueueContents, type QueueLookup } from '@robustmq/broker-common/internal/services';
 import type { QueueKey, QueueReport, QueueSource, ReadyMessage, Topic, UnreadRange } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/storage';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import { toRecord } from '../record/record.ts';
 import { isReplyQueue } from '../topology/reply-names.ts';
@@ -32,7 +32,7 @@ export class AmqpSource implements QueueSource, QueueLookup {
     this.#shared = shared;
     this.#broker = broker === DEFAULT_BROKER ? undefined : broker;
     this.#handles = handles;
-    if (broker === DEFAULT_BROKER) servicesOf(shared.storage).brokers.set(QueueLookup, this);
+    if (broker === DEFAULT_BROKER) brokerServicesOf(shared.storage).queueLookup = this;
   }
 
   async *reports(): AsyncIterable<QueueReport> {

@@ -4,7 +4,7 @@ export { appendWhenReady } from '../log/append-when-ready.ts';
 export { startOfEpoch } from '../log/epoch-start.ts';
 export { countHidden, findHidden, type HiddenOffsets } from '../log/hidden-offsets.ts';
 export { KeyIndex, keyToName, type RecordIdentity } from '../log/key-index.ts';
-export { OMISSIONS, OmissionWatch, type OnOmitted, omissionsIn } from '../log/omissions.ts';
+export { type OnOmitted, omissionsIn } from '../log/omissions.ts';
 export type { PublishSink } from '../log/publish-sink.ts';
 export { Publisher } from '../log/publisher.ts';
 export { offsetAfterTrim, readHeaderAt, readSkippingTrimmed } from '../log/read-shard.ts';

@@ -11,7 +11,6 @@ export { hasLetterWithRecordOf, isLetterWithRecordOf, letterTopicsAmong } from '
 export { letterTopicOf, ROCKETMQ_DEAD_LETTER_PREFIX, sourceIdOfLetterTopic } from '../queue/letter-topic.ts';
 export { firstRecords, mergeByAge, peekShards } from '../queue/peek.ts';
 export { backlogsAt } from '../queue/position-backlogs.ts';
-export { type QueueContents, QueueLookup } from '../queue/queue-lookup.ts';
 export { Queues, unknownQueue } from '../queue/queues.ts';
 export type { Received } from '../queue/receive.ts';
 export { readRecord as readQueueRecord } from '../queue/records.ts';

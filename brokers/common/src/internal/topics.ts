@@ -2,11 +2,12 @@
 
 export { filteredName, topicReadAs } from '../filter/filtered-name.ts';
 export { type Filterable, RecordFilter } from '../filter/record-filter.ts';
+export type { LateRouter, UndatedRecord } from '../services/late-router.ts';
 export { configurationOf, DERIVED_PREFIX, isReservedTopic, reserveTopics } from '../topics/configured-topics.ts';
 export { autoCreateTopic, createTopicFor, reportAutoCreated, type TopicRequest } from '../topics/create-topic.ts';
 export { followTopics } from '../topics/follow-topics.ts';
 export { intakeRefusal } from '../topics/intake-topic.ts';
-export { addLateRouter, type LateRouter, type UndatedRecord } from '../topics/late-appends.ts';
+export { addLateRouter } from '../topics/late-appends.ts';
 export {
   filterCovers,
   filterMatches,
@@ -19,7 +20,6 @@ export {
 } from '../topics/mqtt-names.ts';
 export {
   BRIDGE_DEAD_LETTER_PREFIX,
-  CatchAllNames,
   leavesMqttName,
   MAX_SEPARATE_NAME_LENGTH,
   mayReadAndWrite,

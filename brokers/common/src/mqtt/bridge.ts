@@ -74,12 +74,14 @@ export class Bridge {
   }
 
   static create(storage: StorageAdapter, virtualHost: string, mqtt: MqttEndpoint): Bridge {
-    return servicesOf(storage).brokers.set(Bridge, new Bridge(virtualHost, mqtt));
+    const bridge = new Bridge(virtualHost, mqtt);
+    sharedOn(storage).amqTopicBridge = bridge;
+    return bridge;
   }
 
   /** Undefined if the node has no bridge. */
   static of(storage: StorageAdapter): Bridge | undefined {
-    return servicesOf(storage).brokers.get(Bridge);
+    return sharedOn(storage).amqTopicBridge;
   }
 
   get isJoined(): boolean {
@@ -95,4 +97,13 @@ export class Bridge {
   senderFor(principal: Principal): AmqpSender | undefined {
     return this.#openSender?.(principal);
   }
+}
+
+/** What this file adds to the services of a node's brokers. */
+interface SharedBridge {
+  amqTopicBridge?: Bridge;
+}
+
+function sharedOn(storage: StorageAdapter): SharedBridge {
+  return servicesOf(storage).brokers;
 }

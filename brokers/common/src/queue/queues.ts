@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import type { StorageAdapter } from '@robustmq/core';
 import { type QueueSource, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
 import { LateReads } from '@robustmq/core/internal/cluster';
 import { Loop, Pace } from '@robustmq/core/internal/runtime';
@@ -94,10 +95,16 @@ export class Queues {
    * other. Each caller releases it once.
    */
   static acquire(options: QueuesOptions): Queues {
-    const services = servicesOf(options.storage).brokers;
-    const queues = services.get(Queues) ?? services.set(Queues, new Queues(options));
+    const services = sharedOn(options.storage);
+    services.queues ??= new Queues(options);
+    const { queues } = services;
     if (queues.#refCount++ === 0) queues.#openWhenUsed();
     return queues;
+  }
+
+  /** The shared instance, without acquiring it. Undefined if nobody holds it. */
+  static of(storage: StorageAdapter): Queues | undefined {
+    return sharedOn(storage).queues;
   }
 
   constructor(options: QueuesOptions) {
@@ -143,7 +150,7 @@ export class Queues {
 
   async release(): Promise<void> {
     if (--this.#refCount > 0) return;
-    servicesOf(this.#options.storage).brokers.delete(Queues);
+    sharedOn(this.#options.storage).queues = undefined;
     this.#stop.abort();
     void this.#cleanup.stop();
     void this.#holdsLoop.stop();
@@ -460,4 +467,13 @@ function tooManyQueues(): RobustError {
   return new RobustError('QUEUES_TOO_MANY', 'the limit on the number of queues is reached', {
     hint: 'Delete unused queues: robust-server queue delete NAME',
   });
+}
+
+/** What this file adds to the services of a node's brokers. */
+interface SharedQueues {
+  queues?: Queues | undefined;
+}
+
+function sharedOn(storage: StorageAdapter): SharedQueues {
+  return servicesOf(storage).brokers;
 }

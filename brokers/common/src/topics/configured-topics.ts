@@ -1,13 +1,12 @@
 /** What the operator's configuration says about a topic. It applies whichever client creates that topic. */
+
 import type { StorageAdapter, TopicOverrides, TopicSettings } from '@robustmq/core';
 import { isRetentionWritten } from '@robustmq/core/internal/settings';
-import { type InternalStorage, servicesOf } from '@robustmq/core/internal/storage';
+import type { InternalStorage } from '@robustmq/core/internal/storage';
+import { brokerServicesOf } from '../services/broker-services.ts';
 
 /** The prefix of the topic names that the AMQP broker derives from a virtual host and a queue. */
 export const DERIVED_PREFIX = 'amqp-';
-
-/** The topics that MQTT is configured to use, each with the shards that its mappings ask for, or 0. */
-class MappedTopics extends Map<string, number> {}
 
 interface Mapping {
   readonly catchAll: string;
@@ -38,7 +37,7 @@ export function configurationOf(
   name: string,
   annotations?: TopicOverrides['annotations'],
 ): TopicConfiguration {
-  const own = servicesOf(storage).brokers.get(MappedTopics);
+  const own = brokerServicesOf(storage).mappedTopics;
   // a node without the MQTT broker learns the mappings from the other nodes
   const mapped = own === undefined ? storage.mappedShards?.(name) : own.get(name);
   const isMapped = mapped !== undefined;
@@ -74,17 +73,18 @@ export function mappedTopicsOf({ catchAll, rules }: Mapping): Map<string, number
 
 /** Records the topics of an MQTT broker of this node, which may not exist yet. @returns those of all such brokers */
 export function reserveTopics(storage: StorageAdapter, mapping: Mapping): ReadonlyMap<string, number> {
-  const topics = servicesOf(storage).brokers.get(MappedTopics) ?? new MappedTopics();
-  servicesOf(storage).brokers.set(MappedTopics, topics);
+  const services = brokerServicesOf(storage);
+  services.mappedTopics ??= new Map();
+  const topics = services.mappedTopics;
   for (const [name, shards] of mappedTopicsOf(mapping)) topics.set(name, Math.max(shards, topics.get(name) ?? 0));
   return topics;
 }
 
 /** Whether this node has an MQTT broker, which may still be opening. */
 export function runsMqtt(storage: StorageAdapter): boolean {
-  return servicesOf(storage).brokers.get(MappedTopics) !== undefined;
+  return brokerServicesOf(storage).mappedTopics !== undefined;
 }
 
 export function isReservedTopic(storage: StorageAdapter, name: string): boolean {
-  return servicesOf(storage).brokers.get(MappedTopics)?.has(name) === true;
+  return brokerServicesOf(storage).mappedTopics?.has(name) === true;
 }

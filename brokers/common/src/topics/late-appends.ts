@@ -1,48 +1,15 @@
 /** Delayed messages and dead letters are appended long after they were routed, maybe under other MQTT mappings. */
 
+import { RobustError, type Shard, type StorageAdapter, type StoredRecord, type Topic } from '@robustmq/core';
+import { brokerServicesOf } from '../services/broker-services.ts';
 import {
-  type RecordToWrite,
-  RobustError,
-  type Shard,
-  type StorageAdapter,
-  type StoredRecord,
-  type Topic,
-} from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/storage';
+  type LateRouter,
+  LateRouters,
+  type NamedRecord,
+  type Rerouted,
+  type UndatedRecord,
+} from '../services/late-router.ts';
 import { runsMqtt } from './configured-topics.ts';
-
-export type UndatedRecord = Omit<RecordToWrite, 'timestamp'>;
-
-export interface NamedRecord {
-  readonly topic: Topic;
-  readonly record: UndatedRecord;
-  readonly name: string;
-}
-
-export interface Rerouted {
-  readonly topic: Topic;
-  readonly record: UndatedRecord;
-  readonly isMapped: true | undefined;
-}
-
-/** The mappings of one MQTT broker. */
-export interface LateRouter {
-  /** Whether the topic is or was the catch-all topic or the target of a mapping. */
-  knows(topic: Topic): boolean;
-  /** The record's MQTT name if it is appended now, or if it is stored at `place`. */
-  nameOf(
-    topic: Topic,
-    record: UndatedRecord,
-    place?: { readonly shard: Shard; readonly offset: number },
-  ): string | undefined;
-  /** @throws if the name's topic cannot be created */
-  reroute(message: NamedRecord): Promise<Rerouted | undefined>;
-}
-
-/** Those of the node's MQTT brokers. A service of the storage. */
-class LateRouters extends Set<LateRouter> {
-  readonly opened: PromiseWithResolvers<void> = Promise.withResolvers();
-}
 
 export function addLateRouter(storage: StorageAdapter, router: LateRouter): void {
   routersOf(storage).add(router).opened.resolve();
@@ -85,9 +52,9 @@ export async function requireName(
 }
 
 function routersOf(storage: StorageAdapter): LateRouters {
-  return (
-    servicesOf(storage).brokers.get(LateRouters) ?? servicesOf(storage).brokers.set(LateRouters, new LateRouters())
-  );
+  const services = brokerServicesOf(storage);
+  services.lateRouters ??= new LateRouters();
+  return services.lateRouters;
 }
 
 /** Waits while the node's MQTT broker is opening. */

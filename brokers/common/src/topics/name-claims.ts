@@ -16,21 +16,6 @@ export const BRIDGE_DEAD_LETTER_PREFIX = '.bridge-dead.';
 
 export { NO_MQTT_NAME };
 
-/** What the node's MQTT broker knows about the names in its catch-all topic. A service of the storage. */
-export class CatchAllNames {
-  readonly topic: string;
-  /** Whether a subscription with this filter reads from the topic. */
-  readonly mayHold: (topic: Pick<Topic, 'name' | 'internal' | 'annotations'>, filter: string) => boolean;
-  /** What uses the name in the catch-all topic, such as "a retained message". Undefined if a topic may take it. */
-  readonly userOf: (name: string) => Promise<string | undefined>;
-
-  constructor({ topic, mayHold, userOf }: CatchAllNames) {
-    this.topic = topic;
-    this.mayHold = mayHold;
-    this.userOf = userOf;
-  }
-}
-
 /** Stored topics can also have the value `true`. MQTT clients publish to those by name. */
 export function leavesMqttName({ annotations }: Pick<Topic, 'annotations'>): boolean {
   return annotations?.['mqtt.leaves-name'] === NO_MQTT_NAME['mqtt.leaves-name'];

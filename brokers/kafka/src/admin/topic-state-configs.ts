@@ -1,9 +1,8 @@
-import { CatchAllNames } from '@robustmq/broker-common/internal/topics';
+import { brokerServicesOf } from '@robustmq/broker-common/internal/services';
 import type { Operation, Topic } from '@robustmq/core';
 import { selects } from '@robustmq/core/internal/mirror';
 import { errorMessage } from '@robustmq/core/internal/runtime';
 import { getTopicHold, queueOfSeparateTopic, SEPARATE_QUEUE_PREFIX } from '@robustmq/core/internal/settings';
-import { servicesOf } from '@robustmq/core/internal/storage';
 import type { RequestContext } from '../api/api.ts';
 import { logOf } from '../mirror/compare/partition.ts';
 import { findTopicState, floorsOf, QUEUES, STATE_RECORDS, type TopicState } from '../mirror/compare/topic-state.ts';
@@ -80,7 +79,7 @@ async function stateIn(internalTopic: string, topics: readonly Topic[], context:
       end: (await shard.offsets()).committed,
     })),
   );
-  const mayHold = servicesOf(storage).brokers.get(CatchAllNames)?.mayHold;
+  const mayHold = brokerServicesOf(storage).catchAllNames?.mayHold;
   return findTopicState({ internalTopic, shards, topics, mayHold, pace, now: clock.wall() });
 }
 

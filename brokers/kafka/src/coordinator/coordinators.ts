@@ -1,6 +1,6 @@
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { type HostOptions, openWhenUsed, StateHost } from '@robustmq/broker-common/internal/state';
-import type { Timer } from '@robustmq/core';
+import type { StorageAdapter, Timer } from '@robustmq/core';
 import { servicesOf } from '@robustmq/core/internal/storage';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import type { GroupCommand } from '../groups/commands.ts';
@@ -32,10 +32,16 @@ export class Coordinators {
    * log would not see each other's changes. Each caller must release it once.
    */
   static acquire(options: Options): Coordinators {
-    const services = servicesOf(options.storage).brokers;
-    const coordinators = services.get(Coordinators) ?? services.set(Coordinators, new Coordinators(options));
+    const services = sharedOn(options.storage);
+    services.kafkaCoordinators ??= new Coordinators(options);
+    const coordinators = services.kafkaCoordinators;
     coordinators.#refCount++;
     return coordinators;
+  }
+
+  /** The shared instance, without acquiring it. Undefined if nobody holds it. */
+  static of(storage: StorageAdapter): Coordinators | undefined {
+    return sharedOn(storage).kafkaCoordinators;
   }
 
   constructor(options: Options) {
@@ -63,7 +69,7 @@ export class Coordinators {
 
   async release(): Promise<void> {
     if (--this.#refCount > 0) return;
-    servicesOf(this.#options.storage).brokers.delete(Coordinators);
+    sharedOn(this.#options.storage).kafkaCoordinators = undefined;
     this.#stop.abort();
     this.#timer?.cancel();
     await Promise.all([this.transactions.state.close(), this.groups.close(), this.queues.release()]);
@@ -85,4 +91,13 @@ export class Coordinators {
     const topics = { nameOf: (id: string) => committedIn(this.#options.storage, id)?.name };
     while (!(await this.groups.request<boolean>({ shard }, (to) => ({ type: 'tidy', topics, to }))));
   }
+}
+
+/** What the Kafka brokers of a node share. */
+interface SharedCoordinators {
+  kafkaCoordinators?: Coordinators | undefined;
+}
+
+function sharedOn(storage: StorageAdapter): SharedCoordinators {
+  return servicesOf(storage).brokers;
 }

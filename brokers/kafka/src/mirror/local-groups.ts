@@ -1,7 +1,6 @@
 import { type Clock, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal/runtime';
 import type { SourceConfig } from '@robustmq/core/internal/settings';
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { Coordinators } from '../coordinator/coordinators.ts';
 import { validateId } from '../coordinator/records.ts';
 import type { ErrorName } from '../error-codes.ts';
@@ -32,7 +31,7 @@ export class LocalGroups {
 
   constructor(options: LocalOptions) {
     this.#options = options;
-    this.#groups = servicesOf(options.storage).brokers.get(Coordinators)?.groups;
+    this.#groups = Coordinators.of(options.storage)?.groups;
   }
 
   /** The groups whose positions in these topics have been copied before. */

@@ -2,6 +2,8 @@ import { crc32 } from 'node:zlib';
 import { setReaderHolds } from '@robustmq/broker-common/internal/log';
 import type { Message } from '@robustmq/broker-common/internal/mqtt';
 import { ClientLog, clientSecureContext, LogLimit, reachableNodes } from '@robustmq/broker-common/internal/net';
+import { brokerServicesOf } from '@robustmq/broker-common/internal/services';
+import type { StorageAdapter } from '@robustmq/core';
 import {
   type BridgeInfo,
   type BrokerContext,
@@ -12,7 +14,6 @@ import {
 } from '@robustmq/core';
 import { heldTopicOf } from '@robustmq/core/internal/broker';
 import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
-import { FirstCluster } from '@robustmq/core/internal/recovery';
 import { Condition, deletionTime, Loop, settlesWithin } from '@robustmq/core/internal/runtime';
 import { servicesOf } from '@robustmq/core/internal/storage';
 import type { ConnectionServices } from '../connection.ts';
@@ -37,9 +38,6 @@ const KEEP_REMOVED_MS = 7 * 86_400_000;
 /** How long a starting node waits for its bridges to subscribe, before it accepts clients. */
 const START_TIMEOUT_MS = 5000;
 const CALL_TIMEOUT_MS = 2000;
-
-/** The open MQTT brokers of a node, by name. They share one session store. */
-class BridgesByBroker extends Map<string, Bridges> {}
 
 interface Configured {
   readonly settings: BridgeSettings;
@@ -70,10 +68,11 @@ export class Bridges {
   constructor(ctx: BrokerContext<MqttSettings>) {
     const { bridges = [] } = ctx.config;
     this.#ctx = ctx;
-    this.#marks = new LoopMarks(servicesOf(ctx.storage).brokers.get(FirstCluster)?.id ?? ctx.node.clusterId);
+    this.#marks = new LoopMarks(brokerServicesOf(ctx.storage).firstClusterId ?? ctx.node.clusterId);
     this.#service = this.#serviceOf(ctx.instance);
-    const shared = servicesOf(ctx.storage).brokers;
-    (shared.get(BridgesByBroker) ?? shared.set(BridgesByBroker, new BridgesByBroker())).set(ctx.instance, this);
+    const shared = sharedOn(ctx.storage);
+    shared.mqttBridges ??= new Map();
+    shared.mqttBridges.set(ctx.instance, this);
     for (const settings of bridges) this.#configure(settings);
     if (bridges.some(({ loopDetection }) => loopDetection)) {
       const returned = ctx.metrics.counter(
@@ -142,7 +141,7 @@ export class Bridges {
     const id = parseBridgeSessionId(clientId);
     if (id === undefined) return false;
     const { storage } = this.#ctx;
-    const owner = servicesOf(storage).brokers.get(BridgesByBroker)?.get(id.instance);
+    const owner = sharedOn(storage).mqttBridges?.get(id.instance);
     if (owner !== undefined) return owner.#hasBridge(id.name);
     // this node has no broker of that name, and cannot read its rows
     const service = this.#serviceOf(id.instance);
@@ -291,4 +290,13 @@ export class Bridges {
 function hashOf({ remotePassword: _, tls, ...settings }: BridgeSettings): string {
   const keys = [...Object.keys(settings), ...Object.keys(settings.topics[0] ?? {}), 'tls'].sort();
   return crc32(JSON.stringify({ ...settings, tls: tls !== undefined }, keys)).toString(16);
+}
+
+/** The bridges of a node's open MQTT brokers, by the broker's name. Those brokers share one session store. */
+interface SharedBridges {
+  mqttBridges?: Map<string, Bridges>;
+}
+
+function sharedOn(storage: StorageAdapter): SharedBridges {
+  return servicesOf(storage).brokers;
 }

@@ -3,7 +3,6 @@ import { Access } from '@robustmq/broker-common/internal/access';
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { shardOf } from '@robustmq/broker-common/internal/topics';
 import { decodeRecords, encodeBatch, silentLogger, systemClock, systemRandom } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, test } from 'vitest';
 import { memberClock } from '../../../../core/test/cluster/member-clock.ts';
@@ -153,7 +152,7 @@ test("a retried dead letter reaches only its group, also through a pull consumer
   await model.deadLetter(caller, 'g', 't', first.handle);
   await expect.poll(() => bodies('%DLQ%g')).toEqual(['a']);
   await send('b', { retries: 16 }, '%RETRY%g');
-  const { deadLetters } = servicesOf(storage).brokers.get(Queues);
+  const { deadLetters } = Queues.of(storage);
   for await (const letter of deadLetters.list(storage.shard(storage.topic('.DLQ.g'), 0)))
     expect(await deadLetters.retry(letter)).toBe(true);
   const [again, ...more] = await receive();

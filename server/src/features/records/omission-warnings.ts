@@ -1,5 +1,4 @@
-import { OMISSIONS, OmissionWatch } from '@robustmq/broker-common/internal/log';
-import { servicesOf } from '@robustmq/core/internal/storage';
+import { brokerServicesOf, OMISSIONS, type OmissionWatch } from '@robustmq/broker-common/internal/services';
 import type { NodeParts } from '../../node/node-parts.ts';
 
 /** How long a warning stays after its last cause. */
@@ -15,14 +14,18 @@ export function warnOfOmissions({ metrics, machineClock: clock, readiness, featu
     );
     return { kind, text, counter, until: Number.NEGATIVE_INFINITY, topic: '' };
   });
-  const watch = new OmissionWatch((kind, topic) => {
+  const watch: OmissionWatch = (kind, topic) => {
     const known = kinds.find((each) => each.kind === kind);
     if (known === undefined) return;
     known.counter.value++;
     known.until = clock.monotonic() + WARNING_MS;
     known.topic = topic;
+  };
+  featureSteps.push({
+    prepare: ({ storage }) => {
+      brokerServicesOf(storage).omissionWatch = watch;
+    },
   });
-  featureSteps.push({ prepare: ({ storage }) => void servicesOf(storage).brokers.set(OmissionWatch, watch) });
   readiness.warningSources.push(() =>
     kinds
       .filter(({ until }) => until > clock.monotonic())

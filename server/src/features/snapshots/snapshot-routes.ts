@@ -1,9 +1,9 @@
+import { brokerServicesOf } from '@robustmq/broker-common/internal/services';
 import { RobustError } from '@robustmq/core';
 import { StoreLeases } from '@robustmq/core/internal/engine';
-import { FirstCluster, readOrigin } from '@robustmq/core/internal/recovery';
+import { readFirstClusterId } from '@robustmq/core/internal/recovery';
 import { errorToJson, settlesWithin } from '@robustmq/core/internal/runtime';
 import type { SnapshotManifest, TakeProgress } from '@robustmq/core/internal/snapshot';
-import { servicesOf } from '@robustmq/core/internal/storage';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { reportChange } from '../../admin/audit-changes.ts';
@@ -43,7 +43,7 @@ export const feature: NodeFeature = (app, context, parts) => {
   let running: Promise<void> | undefined;
   parts.featureSteps.push({
     async prepare({ common, storage, node, engines: { instances } }) {
-      servicesOf(storage).brokers.set(FirstCluster, new FirstCluster(await readOrigin(common.meta)));
+      brokerServicesOf(storage).firstClusterId = await readFirstClusterId(common.meta);
       // the list of open engines has the latest credentials
       const config = { ...parts.config, engines: parts.nodeEngines };
       parts.services.add(new NodeSnapshots({ ...common, config, storage, instances, node, nodes: parts.links?.nodes }));

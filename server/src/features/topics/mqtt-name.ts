@@ -1,8 +1,8 @@
 /** Decides whether `topic create` gives a topic the MQTT name of the same spelling. */
 
-import { CatchAllNames, configurationOf, mayReadAndWrite } from '@robustmq/broker-common/internal/topics';
+import { brokerServicesOf } from '@robustmq/broker-common/internal/services';
+import { configurationOf, mayReadAndWrite } from '@robustmq/broker-common/internal/topics';
 import type { Principal } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/storage';
 import type { AdminContext } from '../../admin/context.ts';
 
 /** Why the new topic gets no MQTT name, as a warning for its creator. Undefined if it gets the name. */
@@ -22,7 +22,7 @@ export async function mqttNameWarning(
 
 /** A report: what uses the name on this node. `null` if the node has no MQTT broker. */
 export async function mqttNameUse(context: AdminContext, name: string): Promise<{ user?: string } | null> {
-  const names = servicesOf(context.storage()).brokers.get(CatchAllNames);
+  const names = brokerServicesOf(context.storage()).catchAllNames;
   if (names === undefined) return null;
   const user = await names.userOf(name);
   return user === undefined ? {} : { user };
@@ -33,7 +33,7 @@ async function reasonAgainst(
   creator: Principal | undefined,
   name: string,
 ): Promise<string | undefined> {
-  const catchAll = servicesOf(context.storage()).brokers.get(CatchAllNames)?.topic;
+  const catchAll = brokerServicesOf(context.storage()).catchAllNames?.topic;
   const topics = (): string[] => (catchAll === undefined ? [] : [catchAll]);
   const resource = { type: 'mqtt-topic', name, topics, isMqttOnly: () => true } as const;
   if (creator !== undefined && !mayReadAndWrite(context.access, creator, resource))

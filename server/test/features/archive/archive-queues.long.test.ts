@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { encodeBatch, systemClock } from '@robustmq/core';
-import { servicesOf } from '@robustmq/core/internal/storage';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -124,7 +123,7 @@ test('a RocketMQ group starts at the restored messages of a trimmed queue, unles
 async function receive(node, queue, maxWaitMs = 0) {
   const shards = node.storage.shards(node.storage.topic('jobs'));
   const options = { consumer: 'c', max: 10, maxBytes: 100_000, maxWaitMs };
-  const { received } = await servicesOf(node.storage).brokers.get(Queues).receive(queue, shards, options);
+  const { received } = await Queues.of(node.storage).receive(queue, shards, options);
   return received.flatMap(({ messages }) => messages.map(({ record }) => `${Buffer.from(record.value)}`));
 }
 

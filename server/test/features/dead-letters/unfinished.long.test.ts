@@ -1,7 +1,6 @@
 /** A dead letter is unfinished until it is dropped, or retried and acknowledged. Nothing deletes it unnoticed. */
 
 import { Queues } from '@robustmq/broker-common/internal/queue';
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { describe, expect, test } from 'vitest';
 import { channelOn, drainQueue, send } from '../../protocols/amqp/clients.ts';
 import { inFolder, urlOf, withNode } from '../../support/node-fixture.ts';
@@ -186,7 +185,7 @@ describe('an AMQP work queue', () => {
       await run(`dead retry ${letters} --all`);
       await channel.assertQueue('jobs');
       await channel.deleteQueue('jobs');
-      await servicesOf(node.storage).brokers.get(Queues).cleanUp();
+      await Queues.of(node.storage).cleanUp();
       expect(await workOff('work', 'jobs')).toEqual(['bad']);
       await expect.poll(() => node.storage.topic('jobs'), POLL_OPTIONS).toBeUndefined();
     }),

@@ -5,7 +5,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Queues } from '@robustmq/broker-common/internal/queue';
 import { encodeBatch, silentLogger, systemClock } from '@robustmq/core';
 import { Pace } from '@robustmq/core/internal/runtime';
-import { servicesOf } from '@robustmq/core/internal/storage';
 import { connect } from 'amqplib';
 import { Kafka } from 'kafkajs';
 import { afterAll, expect, test, vi } from 'vitest';
@@ -204,7 +203,7 @@ test('a hold keeps what is unfinished from a written retention', async () => {
   const check = async (bytes) => {
     await node.storage.alterTopic('brief', { retention: { bytes } });
     await applyRetention(shard.log);
-    await servicesOf(node.storage).brokers.get(Queues).holds.round();
+    await Queues.of(node.storage).holds.round();
     await applyRetention(shard.log);
     return (await shard.offsets()).logStart;
   };

@@ -134,7 +134,7 @@ test("a group's message stays while its dead letter cannot be written, and a wor
     await publish('jobs', 'fine', 'bad');
     const shard = (name) => node.storage.shard(node.storage.topic(name), 0);
     const { readers } = servicesOf(node.storage);
-    await servicesOf(node.storage).brokers.get(Queues).giveBack('group', 'g', shard('jobs'), 1, 'rejected');
+    await Queues.of(node.storage).giveBack('group', 'g', shard('jobs'), 1, 'rejected');
     expect(await readers.firstOwed(shard('jobs'), 2)).toEqual({ offset: 1, reader: 'dead letters of group "g"' });
     await cli('user alter ann --role admin');
     await untilDead('failed', 1);
@@ -188,7 +188,7 @@ test('a queue whose position in one topic is deleted keeps only its other topics
       await publish(topic, 'a');
     }
     // as DeleteShareGroupOffsets does
-    await servicesOf(node.storage).brokers.get(Queues).delete('work', node.storage.topic('old'));
+    await Queues.of(node.storage).delete('work', node.storage.topic('old'));
     clock.leap(NINE_DAYS_MS);
     await untilEmpty('old');
     expect(await workOff('work', 'new')).toEqual(['a']);
