@@ -25,7 +25,10 @@ import type { FlakyLink } from './faults-net/flaky-link.ts';
 import { SeverableMeta } from './severable-meta.ts';
 
 /** An engine's context before `openInstance` completes it. */
-type GivenContext = Omit<EngineContext, 'health' | 'isGone' | 'node' | 'registeredNodes' | 'usage'>;
+type GivenContext = Omit<
+  EngineContext,
+  'currentConfig' | 'health' | 'isGone' | 'node' | 'registeredNodes' | 'traits' | 'usage'
+>;
 
 export interface WorldOptions extends ServiceControl {
   /** The instance's settings, with defaults filled in. */

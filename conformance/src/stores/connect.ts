@@ -46,6 +46,7 @@ export function contextOf({ config, node, dir }: Target): EngineContext {
   return {
     instance: 'proven',
     node,
+    traits: {},
     isGone: async () => false,
     registeredNodes: async () => [],
     dir,

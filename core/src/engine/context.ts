@@ -18,8 +18,8 @@ export interface EngineContext<Config = unknown> {
    * nodes may not be reachable yet while this one opens.
    */
   readonly nodes?: Nodes;
-  /** Roles, zone and machine of this node. */
-  readonly traits?: NodeTraits;
+  /** Roles, zone and machine of this node. Empty if none are configured. */
+  readonly traits: NodeTraits;
   /**
    * The nodes of the cluster, read from Meta at each call. A node registers after its engines have opened.
    * @throws META_UNAVAILABLE
@@ -33,7 +33,7 @@ export interface EngineContext<Config = unknown> {
   /** Valid against `configSchema`, with defaults filled in. */
   readonly config: Config;
   /** Like `config`, with the latest values of {@link EngineDefinition.reloadableSettings}. */
-  readonly currentConfig?: () => Readonly<Record<string, unknown>>;
+  readonly currentConfig: () => Readonly<Record<string, unknown>>;
   readonly fs: FileSystem;
   /**
    * Locks the directory until `release` is called or the process ends, even by kill -9.

@@ -13,7 +13,14 @@ import { isStorageError, StorageError } from '../runtime/errors.ts';
 import { lockDirectory } from '../runtime/fs/directory-lock.ts';
 
 export interface OpenInstanceOptions
-  extends Omit<EngineContext, 'health' | 'isGone' | 'lock' | 'node' | 'registeredNodes' | 'usage'> {
+  extends Omit<
+    EngineContext,
+    'currentConfig' | 'health' | 'isGone' | 'lock' | 'node' | 'registeredNodes' | 'traits' | 'usage'
+  > {
+  /** None by default. */
+  readonly traits?: EngineContext['traits'];
+  /** By default, the settings never change. */
+  readonly currentConfig?: EngineContext['currentConfig'];
   /** By default, a node is gone once it has been removed from the cluster. */
   readonly isGone?: EngineContext['isGone'];
   /** Read from Meta by default. */
@@ -63,6 +70,8 @@ export async function openInstance(
     ...options,
     isUnused: async () => (isUnused ??= !(await hasSegments(meta, instance))),
     node,
+    traits: options.traits ?? {},
+    currentConfig: options.currentConfig ?? (() => Object(options.config)),
     isGone: options.isGone ?? ((other) => isRemoved(meta, other)),
     registeredNodes: options.registeredNodes ?? (() => registeredNodes(meta)),
     usage: options.usage ?? (() => {}),

@@ -4,7 +4,10 @@ import { checkSettings } from './check-settings.ts';
 import type { AzureSettings } from './settings.ts';
 import { AzureStore } from './store/azure-store.ts';
 
-export type BackendContext = Pick<EngineContext<AzureSettings>, 'config' | 'currentConfig' | 'clock' | 'random'>;
+export interface BackendContext extends Pick<EngineContext<AzureSettings>, 'config' | 'clock' | 'random'> {
+  /** Absent for an archive reader, a blob store or a probe, whose credentials are not reloaded. */
+  readonly currentConfig?: EngineContext['currentConfig'];
+}
 
 /** Loads the SDK and creates the store, without sending a request. @throws STORE_MISCONFIGURED */
 export async function backendOf(ctx: BackendContext): Promise<ObjectBackend> {

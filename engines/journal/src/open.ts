@@ -114,7 +114,7 @@ export async function openOn(
     random,
     logger,
     self: { node, storage: store.incarnation },
-    traits: ctx.traits ?? {},
+    traits: ctx.traits,
     replaceAfterMs: settings.replaceAfterMs,
     hasCopies: async () => (await store.list({ prefix: '', limit: 1 })).length > 0,
     registered: () => ctx.registeredNodes(),

@@ -100,7 +100,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
     const cluster = await clusterOf(meta, random);
     const names = new ObjectNames(settings.prefix, cluster);
     keyOf = (object) => names.keyOf(object);
-    const isDisposable = ctx.traits?.isDisposable === true;
+    const isDisposable = ctx.traits.isDisposable === true;
     const session = await beginSession({ meta, node: ctx.node, random, clock, isDisposable });
     const objects = new ObjectTable();
     probes = probeObjects(session.name, session.uid);

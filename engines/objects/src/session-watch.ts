@@ -74,7 +74,7 @@ export class SessionWatch {
       const row = sessionCodec.decode(value, key);
       if (row.uid === session.uid) await this.#checkOwn();
       if (key === session.guard.key || row.uid === '') continue;
-      if (await isGone?.(node)) await endSession({ meta, node, random, clock });
+      if (await isGone(node)) await endSession({ meta, node, random, clock });
       else if (row.isSuspended !== true) others.set(node, { key, revision, row });
       else if (row.isSuspended === true && row.isErased !== true)
         await this.#noteAbandoned(node, { key, revision, row });
@@ -144,7 +144,7 @@ export class SessionWatch {
 
   async #suspendDown(sessions: ReadonlyMap<number, FoundSession>): Promise<void> {
     const { environment, registeredNodes } = this.#options;
-    const nodes = sessions.size === 0 ? [] : ((await registeredNodes?.()) ?? []);
+    const nodes = sessions.size === 0 ? [] : await registeredNodes();
     const now = environment.clock.monotonic();
     const down = nodes.filter(({ id, isUp }) => !isUp && sessions.has(id));
     this.#downSince = new Map(down.map(({ id }) => [id, this.#downSince.get(id) ?? now]));

@@ -12,7 +12,7 @@ import {
   systemClock,
 } from '@robustmq/core';
 import { type ArchiveManifest, verifyArchive } from '@robustmq/core/internal/archive';
-import { SeededRandom } from '@robustmq/core/internal/testing';
+import { ENGINE_CONTEXT_DEFAULTS, SeededRandom } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
 import { openObjectArchive } from '../src/archive.ts';
@@ -35,6 +35,7 @@ function storeOn(bucket: Bucket, overrides: StoreOverrides = {}): MemoryStore {
 
 function open(bucket: Bucket, meta: Meta, overrides: Partial<EngineContext> = {}): Promise<StorageEngine> {
   const ctx: EngineContext<typeof config> = {
+    ...ENGINE_CONTEXT_DEFAULTS,
     instance: 'cold',
     node: 1,
     dir: '/nowhere',

@@ -8,7 +8,7 @@ import {
   type StorageEngine,
   silentLogger,
 } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { ENGINE_CONTEXT_DEFAULTS, SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
 import { withBaseOffset } from '../../../conformance/src/batches.ts';
@@ -61,6 +61,7 @@ class CostSimulation {
   async open(): Promise<StorageEngine> {
     const opening = openObjects(
       {
+        ...ENGINE_CONTEXT_DEFAULTS,
         instance: 'bill',
         node: 1,
         dir: '/nowhere',

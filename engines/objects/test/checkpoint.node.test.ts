@@ -1,5 +1,5 @@
 import { noopMetrics, silentLogger, systemClock } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/internal/testing';
+import { ENGINE_CONTEXT_DEFAULTS, SeededRandom } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { openObjects } from '../src/open.ts';
@@ -19,6 +19,7 @@ async function world() {
   const open = async (node) => {
     const engine = await openObjects(
       {
+        ...ENGINE_CONTEXT_DEFAULTS,
         instance: 'cold',
         node,
         dir: '/nowhere',

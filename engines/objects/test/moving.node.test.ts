@@ -7,7 +7,7 @@ import {
   silentLogger,
   systemClock,
 } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/internal/testing';
+import { ENGINE_CONTEXT_DEFAULTS, SeededRandom } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { pointerPrefix, segmentCodec, segmentKey } from '../src/meta/rows.ts';
@@ -29,6 +29,7 @@ let first: StorageEngine;
 
 async function open(node: number, itsMeta: Meta): Promise<StorageEngine> {
   const ctx: EngineContext<ReturnType<typeof settingsOf>> = {
+    ...ENGINE_CONTEXT_DEFAULTS,
     instance: 'cold',
     node,
     dir: '/nowhere',

@@ -1,5 +1,5 @@
 import { type EngineContext, type EngineHealth, noopMetrics, type StorageError, silentLogger } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { ENGINE_CONTEXT_DEFAULTS, SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, test, vi } from 'vitest';
 import { memberClock } from '../../../core/test/cluster/member-clock.ts';
@@ -44,6 +44,7 @@ function worldOn<S extends MemoryStore>(
   const hurry = new AbortController();
   const health: EngineHealth[] = [];
   const ctx: EngineContext<ObjectSettings> = {
+    ...ENGINE_CONTEXT_DEFAULTS,
     instance: 'cold',
     node: 1,
     dir: '/nowhere',

@@ -1,5 +1,5 @@
 import { encodeBatch, noopMetrics, silentLogger } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { ENGINE_CONTEXT_DEFAULTS, SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, test, vi } from 'vitest';
 import { advanceUntil } from '../../../core/test/advance-until.ts';
@@ -94,6 +94,7 @@ async function start() {
   const { signal } = new AbortController();
   const run = (work) => advanceUntil(clock, work, 100);
   const ctx = {
+    ...ENGINE_CONTEXT_DEFAULTS,
     instance: 'cold',
     config: settingsOf({}),
     clock,

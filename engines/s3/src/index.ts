@@ -20,7 +20,7 @@ const engine: EngineDefinition<S3Settings> = defineEngine<S3Settings>({
   checkConfig: checkSettings,
   reloadableSettings: ['accessKeyId', 'secretAccessKey', 'sessionToken'],
   open: async (ctx) => {
-    const current = (): S3Settings => ({ ...ctx.config, ...ctx.currentConfig?.() });
+    const current = (): S3Settings => ({ ...ctx.config, ...ctx.currentConfig() });
     return await openObjects(ctx, await backendOf(ctx.config, ctx.clock, current));
   },
   forecast: (settings, load) => forecast(settings, load, billingOf(settings)),

@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { ENGINE_CONTEXT_DEFAULTS } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, describe, expect, test } from 'vitest';
 import { batch } from '../../objects/test/batches.ts';
@@ -23,6 +24,7 @@ async function world(client, rules, overrides = {}, bucketOptions = {}) {
   const health = [];
   const warnings = [];
   const ctx = {
+    ...ENGINE_CONTEXT_DEFAULTS,
     instance: 'cold',
     node: 1,
     dir: '/nowhere',

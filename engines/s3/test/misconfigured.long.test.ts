@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
-import { VirtualClock } from '@robustmq/core/internal/testing';
+import { ENGINE_CONTEXT_DEFAULTS, VirtualClock } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { batch } from '../../objects/test/batches.ts';
@@ -16,6 +16,7 @@ async function open(settings, interfere, clock = systemClock) {
   const health = [];
   const { signal } = new AbortController();
   const engine = await engineS3.open({
+    ...ENGINE_CONTEXT_DEFAULTS,
     instance: 'cold',
     node: 1,
     dir: '/nowhere',

@@ -1,10 +1,11 @@
 /**
  * A child process that runs journal nodes, using its parent's Meta. It kills itself with SIGKILL when the parent dies.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isStorageError, nodeFileSystem, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { lockDirectory } from '@robustmq/core/internal/runtime';
-import { FaultPlan, faultyFileSystem } from '@robustmq/core/internal/testing';
+import { ENGINE_CONTEXT_DEFAULTS, FaultPlan, faultyFileSystem } from '@robustmq/core/internal/testing';
 import { RemoteMeta } from '../../../../conformance/src/process/remote-meta.ts';
 import { openLinked } from './linked.ts';
 
@@ -28,8 +29,6 @@ const CALLS = {
       meta,
       signal,
       fs: faultyFileSystem(nodeFileSystem, node.plan),
-      isGone: async () => false,
-      registeredNodes: async () => [],
       health: () => {},
       usage: () => {},
       clock: systemClock,
@@ -38,7 +37,10 @@ const CALLS = {
       metrics: noopMetrics,
       lock: async (dir) => Object.assign(node, { lock: await lockWhenFree(dir) }).lock,
     };
-    return Object.assign(node, await openLinked({ ...ctx, ...world }, cluster, node.addresses)).address;
+    return Object.assign(
+      node,
+      await openLinked({ ...ENGINE_CONTEXT_DEFAULTS, ...ctx, ...world }, cluster, node.addresses),
+    ).address;
   },
   meta: async (key, reply) => nodes.get(key)?.meta.heard(reply),
   async addresses(key, all) {

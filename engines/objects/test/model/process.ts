@@ -8,6 +8,7 @@ import {
   silentLogger,
 } from '@robustmq/core';
 import type { SeededRandom } from '@robustmq/core/internal/testing';
+import { ENGINE_CONTEXT_DEFAULTS } from '@robustmq/core/internal/testing';
 import type { ObjectBackend } from '../../src/backend.ts';
 import type { ObjectSettings } from '../../src/settings.ts';
 import { backendOf, fileBackendOf } from '../support/backend.ts';
@@ -98,6 +99,7 @@ export class Process {
     if (withoutFaults) meta.calm();
     const engine = await world.open(
       {
+        ...ENGINE_CONTEXT_DEFAULTS,
         instance: 'model',
         node,
         dir: '/nowhere',

@@ -1,5 +1,5 @@
 import { noopMetrics, silentLogger } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
+import { ENGINE_CONTEXT_DEFAULTS, SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { defineObjectEngine } from '../../src/index.ts';
@@ -23,6 +23,7 @@ class World {
   connections = 0;
   intercept = async (_call: string, apply: () => unknown) => apply();
   readonly ctx = {
+    ...ENGINE_CONTEXT_DEFAULTS,
     instance: 'cold',
     node: 1,
     config: settingsOf({ partBytes: PART_BYTES, pieceBytes: 100_000, orphanGraceMs: 600_000 }),

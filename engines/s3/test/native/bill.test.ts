@@ -1,5 +1,5 @@
 import { type Counter, type Metrics, noopMetrics, type SegmentUsage, silentLogger, systemClock } from '@robustmq/core';
-import { SeededRandom } from '@robustmq/core/internal/testing';
+import { ENGINE_CONTEXT_DEFAULTS, SeededRandom } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type S3Proxy, s3Proxy } from '../../../../test/support/servers/s3-proxy.ts';
@@ -52,6 +52,7 @@ describe.each(['aws', 'minio'] as const)('The count of real requests to MinIO th
     const { region, accessKeyId, secretAccessKey } = server;
     const { endpoint } = proxy;
     const engine = await engineS3.open({
+      ...ENGINE_CONTEXT_DEFAULTS,
       instance: 'bill',
       node: 1,
       dir: '/nowhere',
