@@ -57,20 +57,18 @@ export interface BrokerContext<Config = unknown> {
   /** Calls between this broker and its counterparts on other nodes. Absent on a standalone node. */
   readonly nodes?: Nodes;
   /** This broker's private part of the cluster's metadata, shared by all nodes and included in snapshots. */
-  readonly meta?: Meta;
+  readonly meta: Meta;
   /**
    * Describes the nodes that replicate the cluster's metadata. Absent if the metadata is stored in etcd.
    * @throws META_UNAVAILABLE, NODE_DOWN or TIMEOUT while there is no leader that answers
    */
   readonly quorum?: () => Promise<MetaQuorum>;
   readonly authorizer: Authorizer;
-  /** If absent, all clients are anonymous. */
-  readonly authenticator?: Authenticator;
-  readonly accessControl?: AccessControl;
-  /** Call it before storing a client's records: `await ctx.schemas?.check(topic, [record], principal)`. */
-  readonly schemas?: SchemaCheck;
-  /** Delayed delivery. If absent, the broker does not delay messages. */
-  readonly later?: DelayedDelivery;
+  readonly authenticator: Authenticator;
+  readonly accessControl: AccessControl;
+  /** Call it before storing a client's records: `await ctx.schemas.check(topic, [record], principal)`. */
+  readonly schemas: SchemaCheck;
+  readonly later: DelayedDelivery;
   /** This node's memory budget for requests between the socket and the engine, shared by all brokers. */
   readonly memory: MemoryShare;
   readonly clock: Clock;

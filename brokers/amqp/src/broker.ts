@@ -100,8 +100,8 @@ export class AmqpBroker implements Broker {
         },
       },
       identify: async (login) => identify(ctx, login, isGuest(ctx, login)),
-      isValid: (principal) => authenticator?.isValid(principal) ?? true,
-      meter: (principal, clientId) => authenticator?.meter(principal, { clientId, protocol: PROTOCOL }),
+      isValid: (principal) => authenticator.isValid(principal),
+      meter: (principal, clientId) => authenticator.meter(principal, { clientId, protocol: PROTOCOL }),
       closed: (connection) => this.#connections.delete(connection),
     };
     this.#unwatchIsolation = watchIsolation(ctx, () => {
@@ -117,7 +117,7 @@ export class AmqpBroker implements Broker {
     const { config, clock, logger, metrics } = ctx;
     const broker = new AmqpBroker(ctx, hosts);
     try {
-      ctx.authenticator?.onChange(() => void new Pace(clock).map(broker.#connections, (each) => each.checkRights()));
+      ctx.authenticator.onChange(() => void new Pace(clock).map(broker.#connections, (each) => each.checkRights()));
       broker.#listeners = await openListeners({
         protocol: PROTOCOL,
         settings: config,
@@ -210,5 +210,5 @@ async function loadConnectionClass(
  */
 function isGuest({ accessControl }: BrokerContext, { user, password = '' }: Login): boolean {
   if (user !== GUEST || Buffer.from(password).toString() !== GUEST) return false;
-  return ![...(accessControl?.users() ?? [])].some(({ name }) => name === GUEST);
+  return ![...accessControl.users()].some(({ name }) => name === GUEST);
 }

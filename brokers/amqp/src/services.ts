@@ -31,7 +31,7 @@ export interface AmqpServices {
    */
   identify(login: Login): Promise<Principal | undefined>;
   isValid(principal: Principal): boolean;
-  meter(principal: Principal, clientId: string): QuotaMeter | undefined;
+  meter(principal: Principal, clientId: string): QuotaMeter;
   /** Call this when both the socket and the session are closed. */
   closed(connection: ClientConnection): void;
 }

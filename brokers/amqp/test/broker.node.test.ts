@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { Access } from '@robustmq/broker-common/internal/access';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryShare } from '@robustmq/core/internal/runtime';
+import { brokerContextDefaults } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import amqp from 'amqplib';
 import { expect, onTestFinished, test } from 'vitest';
@@ -25,6 +26,7 @@ async function start(anonymous = 'refused', listener = {}) {
   const host = new ScriptedHost();
   const broker = await AmqpBroker.open(
     {
+      ...brokerContextDefaults(),
       ...world,
       instance: 'amqp',
       node: { id: 1, clusterId: 'test' },

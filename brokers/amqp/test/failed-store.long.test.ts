@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type Broker, noopMetrics, silentLogger, systemRandom } from '@robustmq/core';
 import { MemoryShare } from '@robustmq/core/internal/runtime';
-import { fakeAuthorizer } from '@robustmq/core/internal/testing';
+import { brokerContextDefaults } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import amqplib from 'amqplib';
 import rhea from 'rhea';
@@ -38,12 +38,12 @@ async function start(defaultEngine: 'good' | 'bad'): Promise<void> {
 async function openBroker(): Promise<void> {
   memory = new MemoryShare('requests', 64 * MIB);
   broker = await amqp.open({
+    ...brokerContextDefaults(),
     instance: 'amqp',
     config: { ...SETTINGS, connectTimeoutMs: 600_000, listeners: [{ host: '127.0.0.1', port: 0 }] },
     node: { id: 1, clusterId: 'test' },
     storage: world.storage,
     meta,
-    authorizer: fakeAuthorizer(),
     memory,
     clock: world.clock,
     random: systemRandom,

@@ -1,5 +1,5 @@
 import { noopMetrics } from '@robustmq/core';
-import { fakeAuthorizer, VirtualClock } from '@robustmq/core/internal/testing';
+import { brokerContextDefaults, VirtualClock } from '@robustmq/core/internal/testing';
 import { afterEach, expect, test, vi } from 'vitest';
 import { Delays } from '../src/topology/delays.ts';
 import { loadTable, saveTable } from '../src/topology/fields.ts';
@@ -39,7 +39,7 @@ test('a header of a message that is delayed in memory pins no larger buffer', as
   const resource = { type: 'topic', name: 'q', amqp: { vhost: '/', name: 'q', topic: 'q' } };
   const known = { kind: 'queue', id: 'q', identity: { node: 1 }, resource, queue: { enqueue } };
   const delays = new Delays(
-    { clock, config: {}, metrics: noopMetrics, authorizer: fakeAuthorizer() },
+    { ...brokerContextDefaults(), clock, config: {}, metrics: noopMetrics },
     { byId: () => known, resourceOf: () => resource },
   );
   await delays.enqueue(known, WITH_HEADER, 1000, { name: 'alice' }, SINK, 0);

@@ -8,7 +8,6 @@ import {
   type Peer,
   watchIsolation,
 } from '@robustmq/broker-common/internal/net';
-import { ANONYMOUS } from '@robustmq/broker-common/internal/topics';
 import type { Broker, BrokerContext, ConnectedClient, Principal, Timer } from '@robustmq/core';
 import { ValidationThread } from '@robustmq/core/internal/batch';
 import { FramePool, MemoryShare, Pace, registerPools } from '@robustmq/core/internal/runtime';
@@ -94,7 +93,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     const { host } = from;
     const login = loginFrom('kafka', from);
     const { authenticator, random } = ctx;
-    const principal = authenticator === undefined ? ANONYMOUS : authenticator.unnamed(login);
+    const principal = authenticator.unnamed(login);
     if (!mayConnect(host, principal)) {
       socket.destroy();
       return;
@@ -146,9 +145,9 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     });
   }
 
-  ctx.authenticator?.onChange(() => {
+  ctx.authenticator.onChange(() => {
     for (const { connection, identity } of open)
-      if (identity.principal !== undefined && ctx.authenticator?.isValid(identity.principal) === false)
+      if (identity.principal !== undefined && !ctx.authenticator.isValid(identity.principal))
         connection.close('refused', 'its login is no longer valid');
   });
 

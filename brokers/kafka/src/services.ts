@@ -19,9 +19,9 @@ export interface Services
   readonly groups: GroupCoordinator;
   readonly transactions: TransactionHost;
   readonly queues: Queues;
-  readonly accessControl?: AccessControl | undefined;
-  readonly later?: DelayedDelivery | undefined;
-  readonly schemas?: SchemaCheck | undefined;
+  readonly accessControl: AccessControl;
+  readonly later: DelayedDelivery;
+  readonly schemas: SchemaCheck;
   readonly quorum?: (() => Promise<MetaQuorum>) | undefined;
   readonly output: OutputAccount;
   readonly frames: FramePool;

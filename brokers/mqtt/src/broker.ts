@@ -136,8 +136,7 @@ export class MqttBroker implements Broker {
     const traffic = countTraffic(metrics);
     const rights = new NameRights(ctx, mapping);
     const router = new TopicRouter(storage, mapping, ctx.authorizer);
-    const direct = new Publishing(router, publisher, retained, unroutable, ctx.later);
-    direct.schemas = ctx.schemas;
+    const direct = new Publishing(router, publisher, retained, unroutable, ctx);
     addLateRouter(
       storage,
       lateRouter(mapping, (message) => direct.route(message)),
@@ -149,7 +148,7 @@ export class MqttBroker implements Broker {
     const sys = sysTopics({ clock, traffic, feed: this.#feed, retained, clients: () => this.#connections.size });
     const events = new ClientEvents(ctx, sys);
     const wills = new Wills(publishing, sys, storage);
-    const isDeleted = (user: string): boolean => ctx.authenticator?.isDeleted(user) ?? false;
+    const isDeleted = (user: string): boolean => ctx.authenticator.isDeleted(user);
     const takeovers = new TakeoverRights(ctx, mapping, (principal, operation, name, affectsOthers = false) =>
       ctx.authorizer.wouldAllow(principal, operation, {
         ...rights.resourceOf(principal, targetName(name)),
@@ -174,8 +173,8 @@ export class MqttBroker implements Broker {
       released: () => events.relayed(TAKEOVER_EVENT_TIMEOUT_MS),
     });
     const queues = Queues.acquire(ctx);
-    const progress = ctx.meta && new GroupProgressStore({ meta: ctx.meta, storage, clock, random: ctx.random, logger });
-    void progress?.deleteExpired();
+    const progress = new GroupProgressStore({ meta: ctx.meta, storage, clock, random: ctx.random, logger });
+    void progress.deleteExpired();
     this.#readers = new SessionReaders(ctx, { host: sessions, mapping, progress });
     servicesOf(storage).readers.register('session', this.#readers, ctx.instance);
     const groups = new SharedGroups(this.#feed, clock, queues, progress);
@@ -233,10 +232,10 @@ export class MqttBroker implements Broker {
         const bridge = (login.user ?? login.password ?? login.certificate) && Bridge.of(storage);
         return bridge && !bridge.isJoined ? bridge.joined.then(() => identify(ctx, login)) : identify(ctx, login);
       },
-      isValid: (principal) => ctx.authenticator?.isValid(principal) ?? true,
-      meter: (principal, clientId) => ctx.authenticator?.meter(principal, { clientId, protocol: 'mqtt' }),
+      isValid: (principal) => ctx.authenticator.isValid(principal),
+      meter: (principal, clientId) => ctx.authenticator.meter(principal, { clientId, protocol: 'mqtt' }),
       authorize: (principal, operation, written, filters) => {
-        const name = operation === 'write' && ctx.later !== undefined ? targetName(written) : written;
+        const name = operation === 'write' ? targetName(written) : written;
         if (operation === 'read' && hidesEvents(principal, name))
           return ctx.authorizer.authorize(principal, 'describe', { type: 'cluster', about: 'client events' });
         return ctx.authorizer.authorize(principal, operation, rights.resourceOf(principal, name, filters));
@@ -268,20 +267,20 @@ export class MqttBroker implements Broker {
     const { config, storage, clock, logger, metrics } = ctx;
     const mapping = new TopicMapping(config.mappings, config.catchAll);
     reserveTopics(storage, mapping);
-    const history = ctx.meta && (await MappingHistory.open(ctx, ctx.meta, mapping));
+    const history = await MappingHistory.open(ctx, ctx.meta, mapping);
     const cluster = ctx.nodes && { nodes: ctx.nodes, broker: ctx.instance };
     const expired = (): void => void broker.#feed.expired.value++;
     const retained = new Retained({ storage, mapping, clock, logger, metrics, cluster, expired });
     const broker: MqttBroker = new MqttBroker(ctx, mapping, retained);
     broker.#history = history;
-    if (history !== undefined) history.onChange = () => broker.#feed.remap();
+    history.onChange = () => broker.#feed.remap();
     brokerServicesOf(storage).catchAllNames = {
       topic: mapping.catchAll,
       mayHold: (topic, filter) => mapping.mayHold(topic, filter),
       userOf: (name) => userOfName(ctx, broker.#services, name),
     };
     try {
-      ctx.authenticator?.onChange(() => void broker.#recheckPermissions());
+      ctx.authenticator.onChange(() => void broker.#recheckPermissions());
       await broker.#bridges.start(broker.#services, broker.#readers);
       broker.#listeners = await openListeners({
         protocol: PROTOCOL,

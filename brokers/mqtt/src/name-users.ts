@@ -40,7 +40,7 @@ function hasLimitedRule({ config, accessControl: access }: Context, name: string
     const filter = rule.name.replaceAll('%u', () => (rule.user === '*' && isUser ? name : rule.user));
     return rule.resource === 'mqtt-topic' && !reachesNamedTopic(rule) && filterMatches(filter, name);
   };
-  return [...(access?.rules() ?? [])].some(isLimited);
+  return [...access.rules()].some(isLimited);
 }
 
 /** The same for a permission in `amqpVirtualHost`. */

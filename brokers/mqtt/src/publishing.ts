@@ -10,6 +10,7 @@ import {
 import { hasSchema } from '@robustmq/broker-common/internal/schemas';
 import type { Publish } from '@robustmq/broker-common/internal/state';
 import { intakeRefusal } from '@robustmq/broker-common/internal/topics';
+import type { BrokerContext } from '@robustmq/core';
 import {
   type Counter,
   type DelayedDelivery,
@@ -79,13 +80,12 @@ export interface PreparedWithCopies {
 
 /** Carries messages from a session into a shard. */
 export class Publishing {
-  /** If unset, topics accept any payload. */
-  schemas: SchemaCheck | undefined;
+  readonly #schemas: SchemaCheck;
   readonly #router: TopicRouter;
   readonly #publisher: Publisher;
   readonly #retained: Pick<RetainedMessages, 'enroll'>;
   readonly #unroutable: Counter;
-  readonly #delayed: DelayedDelivery | undefined;
+  readonly #delayed: DelayedDelivery;
   /** Messages not yet handed to the publisher, because they wait for their topic, a schema check or memory. */
   readonly #waiting: Set<Promise<void>> = new Set();
 
@@ -94,13 +94,14 @@ export class Publishing {
     publisher: Publisher,
     retained: Pick<RetainedMessages, 'enroll'>,
     unroutable: Counter,
-    delayed?: DelayedDelivery,
+    { later, schemas }: Pick<BrokerContext, 'later' | 'schemas'>,
   ) {
     this.#router = router;
     this.#publisher = publisher;
     this.#retained = retained;
     this.#unroutable = unroutable;
-    this.#delayed = delayed;
+    this.#delayed = later;
+    this.#schemas = schemas;
   }
 
   /**
@@ -123,7 +124,7 @@ export class Publishing {
   }
 
   #start(message: Message, sender: Sender, from: PublishSink, token: number): Promise<void> | undefined {
-    if (this.#delayed !== undefined && isDelayed(message)) return this.#sendChecked(message, sender, from, token);
+    if (isDelayed(message)) return this.#sendChecked(message, sender, from, token);
     const route = this.route(message, sender.principal);
     if (route instanceof Promise) return this.#sendWhenRouted(route, message, sender, from, token);
     const isChecked = hasSchema(route.topic);
@@ -142,15 +143,15 @@ export class Publishing {
   async prepare(published: Message, sender: Sender): Promise<Publish> {
     try {
       // a delayed message is routed and checked now, as if it were not delayed
-      const delayed = this.#delayed !== undefined && isDelayed(published) ? parseDelayed(published) : undefined;
+      const delayed = isDelayed(published) ? parseDelayed(published) : undefined;
       const message = delayed?.message ?? published;
       const route = await this.route(message, sender.principal);
       const record = recordOf(message, route, sender.note);
       const refusal = refusalOf(route.topic, record, sizeBound(record));
       if (refusal !== undefined) throw refusal;
-      if (hasSchema(route.topic)) await this.schemas?.check(route.topic, [record], sender.principal);
+      if (hasSchema(route.topic)) await this.#schemas.check(route.topic, [record], sender.principal);
       const shard = this.#router.shard(route, record);
-      if (this.#delayed === undefined || delayed === undefined) return { shard, record };
+      if (delayed === undefined) return { shard, record };
       return await this.#delayed.prepare({
         topic: shard.topic,
         record,

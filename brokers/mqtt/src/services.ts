@@ -52,6 +52,7 @@ export interface MqttServices {
   isValid(principal: Principal): boolean;
   /** Whether a user of this name was deleted, and not created again. */
   isDeleted(user: string): boolean;
+  /** Undefined for a bridge's own client, which has no quota. */
   meter(principal: Principal, clientId: string): QuotaMeter | undefined;
   /** `filters` are the client's subscriptions, if it reads. */
   authorize(

@@ -24,7 +24,7 @@ export class TakeoverRights {
 
   constructor(ctx: Context, mapping: TopicMapping, allows: Allows) {
     this.#ctx = ctx;
-    this.#access = ctx.accessControl instanceof Access ? ctx.accessControl : undefined;
+    this.#access = Access.of(ctx.accessControl);
     this.#mapping = mapping;
     this.#allows = allows;
   }
@@ -70,7 +70,7 @@ export class TakeoverRights {
   }
 
   #keyPatternOf({ name, clientId }: Principal, operation: Operation): string | undefined {
-    const permissions = Access.of(this.#access)?.store.amqp;
+    const permissions = this.#access?.store.amqp;
     const exchange = permissions?.mqttExchange;
     return exchange && permissions?.get(name)?.keyPattern(operation, exchange, clientId)?.[1];
   }

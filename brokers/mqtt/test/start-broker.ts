@@ -1,3 +1,4 @@
+import { Access } from '@robustmq/broker-common/internal/access';
 import {
   type Broker,
   type BrokerContext,
@@ -12,7 +13,7 @@ import {
   systemRandom,
 } from '@robustmq/core';
 import { MemoryShare } from '@robustmq/core/internal/runtime';
-import { fakeAuthorizer } from '@robustmq/core/internal/testing';
+import { brokerContextDefaults, fakeAuthorizer } from '@robustmq/core/internal/testing';
 import { onTestFinished } from 'vitest';
 import { FakeStorage } from '../../common/test/fake-storage.ts';
 import mqtt, { type MqttSettings } from '../src/index.ts';
@@ -68,6 +69,7 @@ export async function startOn<Storage extends StorageAdapter>(
   };
   const memory = options.memory ?? new MemoryShare('inflight', 64 * 1024 * 1024);
   const broker = await mqtt.open({
+    ...brokerContextDefaults(),
     instance: 'mqtt',
     config: { ...defaultsOf(settingsSchema), port: 0, ...settings } as MqttSettings,
     storage,
@@ -76,7 +78,8 @@ export async function startOn<Storage extends StorageAdapter>(
     ...(options.meta && { meta: options.meta }),
     ...(options.schemas && { schemas: options.schemas }),
     authorizer: fakeAuthorizer(options.authorize),
-    ...(options.authenticator && { authenticator: options.authenticator, accessControl: options.authenticator }),
+    ...(options.authenticator && { authenticator: options.authenticator }),
+    ...(options.authenticator instanceof Access && { accessControl: options.authenticator }),
     memory,
     clock: options.clock ?? systemClock,
     random: options.random ?? systemRandom,

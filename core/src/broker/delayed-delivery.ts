@@ -65,7 +65,7 @@ export interface DelayedDelivery {
    */
   schedule(messages: readonly DelayedMessage[]): Promise<readonly ScheduledMessage[]>;
   /** Counts the due messages that this node could not deliver yet. A topic may be listed more than once. */
-  overdue?(): Iterable<readonly [topicId: string, count: number]>;
+  overdue(): Iterable<readonly [topicId: string, count: number]>;
   /** The topic whose records are delayed messages, with headers for target and time: the setting `later.topic`. */
   readonly intake: string | undefined;
   /**

@@ -1,6 +1,7 @@
 /** Fault injection, a virtual clock and seeded random numbers. Not public API. */
 
 export { fakeAuthenticator, fakeAuthorizer } from '../testing/access.ts';
+export { brokerContextDefaults } from '../testing/broker-context.ts';
 export { ENGINE_CONTEXT_DEFAULTS } from '../testing/engine-context.ts';
 export { READS } from '../testing/fault-operations.ts';
 export { FaultPlan } from '../testing/fault-plan.ts';

@@ -106,7 +106,7 @@ export class Import {
     const users = this.#items('users');
     const rules = await filterInSlices(
       call,
-      call.managed.ctx.accessControl?.rules() ?? [],
+      call.managed.ctx.accessControl.rules(),
       ({ effect }) => effect === 'allow',
     );
     const access = {

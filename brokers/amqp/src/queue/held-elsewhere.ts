@@ -67,7 +67,7 @@ export class HeldElsewhere {
 
   async #countLocal(): Promise<Counts> {
     const { queues, topology, logger } = this.#shared;
-    const counts = [...(this.#later?.overdue?.() ?? []), ...topology.overdue()];
+    const counts = [...this.#later.overdue(), ...topology.overdue()];
     try {
       for await (const entry of queues.dispatchedDeadLetters()) counts.push(entry);
     } catch (err) {

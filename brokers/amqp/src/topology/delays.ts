@@ -121,8 +121,7 @@ export class Delays {
     const { later, storage } = this.#ctx;
     const topic = storage.topic(topicName);
     const stored = queue.recordOf?.(message, delayMs);
-    if (later === undefined || topic === undefined || stored === undefined)
-      throw new Error('delayed delivery is unavailable for this queue');
+    if (topic === undefined || stored === undefined) throw new Error('delayed delivery is unavailable for this queue');
     // a subscription needs only the right to the exchange
     const named =
       message.exchange !== '' && isSubscriptionQueue(identity.name)

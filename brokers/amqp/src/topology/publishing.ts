@@ -257,7 +257,7 @@ export class Publishing {
     const { storage, schemas } = this.#client.ctx;
     const topic = identity.node === undefined ? storage.topic(topicName) : undefined;
     const stored = topic !== undefined && hasSchema(topic) ? queue.recordOf?.(message, 0) : undefined;
-    return topic && stored && schemas?.check(topic, [stored.record], this.#client.principal);
+    return topic && stored && schemas.check(topic, [stored.record], this.#client.principal);
   }
 
   /** Syncs the topology with Meta. If Meta does not answer, the known topology is used. */

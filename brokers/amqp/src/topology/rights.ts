@@ -46,7 +46,7 @@ export function hasRightsIn(
     if (ctx.authorizer.wouldAllow(principal, 'describe', host)) return true;
   }
   const prefix = store.topicOf(vhost, DERIVED_PREFIX).slice(0, -DERIVED_PREFIX.length);
-  for (const { effect, user, operation, resource, name } of ctx.accessControl?.rules() ?? []) {
+  for (const { effect, user, operation, resource, name } of ctx.accessControl.rules()) {
     if (effect !== 'allow' || resource !== 'topic' || (user !== '*' && user !== principal.name)) continue;
     const start = name.endsWith('*') ? name.slice(0, name.indexOf('*')) : undefined;
     const topic = start === undefined ? name : (prefix.startsWith(start) ? prefix : start) + ANY_NAME;

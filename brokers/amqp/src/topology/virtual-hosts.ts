@@ -25,10 +25,6 @@ export async function openVirtualHosts<Config extends object>(
   ctx: BrokerContext<Config & Pick<AmqpSettings, 'virtualHosts' | 'maxDelayedBytes'>>,
   openStore: OpenStore<Config>,
 ): Promise<OpenVirtualHosts> {
-  if (ctx.meta === undefined)
-    throw new RobustError('NOT_SUPPORTED', 'this node does not store metadata for brokers', {
-      hint: 'Upgrade the server',
-    });
   let opening: Promise<void> | undefined;
   // the store calls back only for queues that the topology has opened
   const store = await openStore(ctx, {

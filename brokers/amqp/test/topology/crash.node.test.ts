@@ -1,5 +1,5 @@
 import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
-import { fakeAuthorizer } from '@robustmq/core/internal/testing';
+import { brokerContextDefaults } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { FakeStorage } from '../../../common/test/fake-storage.ts';
@@ -27,6 +27,7 @@ async function open(meta, topics, step = (write) => write()) {
     close: async () => {},
   };
   const ctx = {
+    ...brokerContextDefaults(),
     config: {},
     clock: systemClock,
     random: systemRandom,
@@ -34,7 +35,6 @@ async function open(meta, topics, step = (write) => write()) {
     metrics: noopMetrics,
     node: { id: 1 },
     storage: new FakeStorage(),
-    authorizer: fakeAuthorizer(),
     meta: {
       ...Object.fromEntries(['get', 'list', 'watch'].map((name) => [name, meta[name].bind(meta)])),
       commit: (mutation) => step(() => meta.commit(mutation)),

@@ -1,4 +1,5 @@
 import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { brokerContextDefaults } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { until } from '../../../../test/support/wait.ts';
@@ -33,7 +34,11 @@ async function openCluster() {
     const storage = new FakeStorage();
     storage.placement.nodes = () => [...up].map((node) => ({ id: node }));
     const world = { clock: systemClock, random: systemRandom, logger: silentLogger, metrics: noopMetrics };
-    const topology = new Topology({ ...world, config: {}, node: { id }, nodes, storage }, meta, store);
+    const topology = new Topology(
+      { ...brokerContextDefaults(), ...world, config: {}, node: { id }, nodes, storage },
+      meta,
+      store,
+    );
     await topology.open();
     onTestFinished(() => topology.close());
     return {

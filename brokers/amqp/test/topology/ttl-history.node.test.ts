@@ -1,4 +1,5 @@
 import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { brokerContextDefaults } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { parseTable } from '../../src/management/json.ts';
@@ -24,7 +25,11 @@ async function open(offsets) {
   };
   const storage = { topic: (name) => (name === 'q' ? {} : undefined), shards: () => [{ index: 0, offsets }] };
   const world = { clock: systemClock, random: systemRandom, logger: silentLogger, metrics: noopMetrics };
-  const topology = new Topology({ ...world, config: {}, node: { id: 1 }, storage }, meta, store);
+  const topology = new Topology(
+    { ...brokerContextDefaults(), ...world, config: {}, node: { id: 1 }, storage },
+    meta,
+    store,
+  );
   await topology.open();
   onTestFinished(() => topology.close());
   const { identity } = await topology.addQueue('/', { name: 'q', durable: true, arguments: NO_FIELDS }, 'id', true);

@@ -40,7 +40,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   readonly #logins: Logins;
 
   /** For a built-in broker, which needs more than the contract has. */
-  static of(control: AccessControl | undefined): Access | undefined {
+  static of(control: AccessControl): Access | undefined {
     return control instanceof Access ? control : undefined;
   }
 

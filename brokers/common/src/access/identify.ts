@@ -1,5 +1,4 @@
 import type { BrokerContext, Login, Principal } from '@robustmq/core';
-import { ANONYMOUS } from '../topics/tenancy.ts';
 
 /**
  * Logs a client in by its credentials, or by its connection alone if it has none.
@@ -13,10 +12,10 @@ export function identify(
   ignoresCredentials = false,
 ): Principal | undefined | Promise<Principal | undefined> {
   const isAnonymous = (login.user ?? login.password ?? login.token) === undefined || ignoresCredentials;
-  if (authenticator !== undefined && !isAnonymous) return authenticator.login({ ...login, canRetry: true });
-  const principal = authenticator === undefined ? ANONYMOUS : authenticator.unnamed(login);
+  if (!isAnonymous) return authenticator.login({ ...login, canRetry: true });
+  const principal = authenticator.unnamed(login);
   // Anonymous access is not allowed. Use the normal login path, so that the failure is logged and delayed like any
   // other.
-  if (principal === undefined) return authenticator?.login(login);
+  if (principal === undefined) return authenticator.login(login);
   return authorizer.authorize(principal, 'connect', { type: 'cluster' }) ? principal : undefined;
 }

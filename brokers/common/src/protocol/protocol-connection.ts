@@ -130,7 +130,7 @@ export class ProtocolConnection implements ProtocolClient {
     if (principal === undefined) throw new RobustError('NOT_AUTHORIZED', 'the login was refused');
     this.#principal = principal;
     this.#clientId = client.clientId;
-    this.#meter = this.#ctx.authenticator?.meter(principal, client);
+    this.#meter = this.#ctx.authenticator.meter(principal, client);
     this.recheck();
     this.#requireLogin();
   }
@@ -145,7 +145,7 @@ export class ProtocolConnection implements ProtocolClient {
     const shard = storage.shard(topic, index);
     const refusal = validateRecord({ shard, record });
     if (refusal !== undefined) throw refusal;
-    await schemas?.check(topic, [record], principal);
+    await schemas.check(topic, [record], principal);
     const bytes = sizeOf(record);
     const throttleMs = this.#meter?.take({ messagesIn: 1, bytesIn: bytes }) ?? 0;
     if (throttleMs > 0) await sleep({ clock, signal: this.#ending.signal }, throttleMs);
@@ -230,7 +230,7 @@ export class ProtocolConnection implements ProtocolClient {
       const delayMs = Math.max(1, Math.min(principal.until - clock.wall(), EXPIRY_CHECK_MS));
       this.#timer = clock.timer(delayMs, () => this.recheck());
     }
-    if (authenticator?.isValid(principal) === false) this.close('the login is no longer valid');
+    if (!authenticator.isValid(principal)) this.close('the login is no longer valid');
     try {
       for (const subscription of this.#subscriptions.values()) {
         requirePermission(this.#ctx, principal, 'read', subscription.name);

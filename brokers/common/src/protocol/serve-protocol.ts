@@ -121,7 +121,7 @@ function watchNode(ctx: BrokerContext, connections: Iterable<ProtocolConnection>
     });
   };
   void followTopics(ctx, { signal: stop.signal, retryMs: WATCH_RETRY_MS }, recheck);
-  ctx.authenticator?.onChange(recheck);
+  ctx.authenticator.onChange(recheck);
   const unwatch = watchIsolation(ctx, () => {
     void pace.map(connections, (each) => each.close('this node is isolated from its cluster'));
   });

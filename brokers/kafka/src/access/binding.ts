@@ -137,5 +137,5 @@ export function accessControl(
 ): AccessControl | KafkaFailure {
   if (!services.authorizer.authorize(principal, operation, { type: 'cluster', ...(about && { about }) }))
     return failure('CLUSTER_AUTHORIZATION_FAILED', `${principal.name} may not ${operation} the cluster`);
-  return services.accessControl ?? failure('SECURITY_DISABLED', 'this node has no users');
+  return services.accessControl;
 }

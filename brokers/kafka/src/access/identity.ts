@@ -19,7 +19,7 @@ export class Identity {
   /** Undefined until SASL succeeds on a connection that requires authentication. */
   principal: Principal | undefined;
   readonly #login: Login;
-  readonly #authenticator: Authenticator | undefined;
+  readonly #authenticator: Authenticator;
   readonly #random: Random;
   #mechanism: Mechanism | undefined;
   #usesRawTokens = false;
@@ -30,7 +30,7 @@ export class Identity {
 
   constructor(
     principal: Principal | undefined,
-    options: { readonly login: Login; readonly authenticator: Authenticator | undefined; readonly random: Random },
+    options: { readonly login: Login; readonly authenticator: Authenticator; readonly random: Random },
   ) {
     this.principal = principal;
     this.#login = options.login;
@@ -39,7 +39,7 @@ export class Identity {
   }
 
   get mechanisms(): readonly Mechanism[] {
-    return this.#authenticator === undefined ? [] : MECHANISMS;
+    return MECHANISMS;
   }
 
   get canRepeatStep(): boolean {
@@ -73,13 +73,13 @@ export class Identity {
 
   /** Records a request from an unauthenticated client as a failed login. */
   #recordMissingLogin(): void {
-    void this.#authenticator?.login(this.#login);
+    void this.#authenticator.login(this.#login);
   }
 
   /** Charges usage to the client's quota. @returns the throttle time in ms */
   charge(clientId: string, use: QuotaUse): number {
     const { principal } = this;
-    if (this.#authenticator?.meter === undefined || principal === undefined) return 0;
+    if (principal === undefined) return 0;
     if (this.#meter?.principal !== principal || this.#meter.clientId !== clientId)
       this.#meter = {
         principal,
@@ -92,54 +92,56 @@ export class Identity {
   /** Processes one SASL message. @returns undefined if no mechanism was chosen */
   async step(message: Buffer): Promise<SaslStep | undefined> {
     const mechanism = this.#mechanism;
-    const authenticator = this.#authenticator;
-    if (mechanism === undefined || authenticator === undefined) return undefined;
-    const step = await this.#step(mechanism, authenticator, message);
+    if (mechanism === undefined) return undefined;
+    const step = await this.#step(mechanism, message);
     if (step.is !== 'going on') this.#mechanism = undefined;
     return step;
   }
 
-  #step(mechanism: Mechanism, authenticator: Authenticator, message: Buffer): Promise<SaslStep> {
-    if (mechanism === 'PLAIN') return this.#plain(authenticator, message);
-    if (mechanism === 'OAUTHBEARER') return this.#oauthBearer(authenticator, message);
-    return this.#scram(mechanism, authenticator, message.toString());
+  #step(mechanism: Mechanism, message: Buffer): Promise<SaslStep> {
+    if (mechanism === 'PLAIN') return this.#plain(message);
+    if (mechanism === 'OAUTHBEARER') return this.#oauthBearer(message);
+    return this.#scram(mechanism, message.toString());
   }
 
   /** RFC 4616: the message holds the authorization identity, the user name and the password. */
-  async #plain(authenticator: Authenticator, message: Buffer): Promise<SaslStep> {
+  async #plain(message: Buffer): Promise<SaslStep> {
     const [actAs, user, password, ...rest] = message.toString().split('\0');
     if (user === undefined || password === undefined || rest.length > 0)
       return { is: 'refused', why: 'Authentication failed: malformed PLAIN message' };
     if (actAs !== '' && actAs !== user)
       return { is: 'refused', why: 'Authentication failed: the authorization identity must match the user name' };
-    return this.#completeLogin(await authenticator.login({ ...this.#login, user, password, canRetry: true }), '');
+    return this.#completeLogin(await this.#authenticator.login({ ...this.#login, user, password, canRetry: true }), '');
   }
 
   /** RFC 7628. The error is sent as JSON, and the client must acknowledge it before the exchange fails. */
-  async #oauthBearer(authenticator: Authenticator, message: Buffer): Promise<SaslStep> {
+  async #oauthBearer(message: Buffer): Promise<SaslStep> {
     if (this.#pendingFailure !== undefined) return { is: 'refused', why: this.#pendingFailure };
     const fields = message.toString().split('\x01');
     const token = fields.find((field) => /^auth=bearer /i.test(field))?.slice('auth=bearer '.length);
     if (token === undefined) return { is: 'refused', why: 'Authentication failed: malformed OAUTHBEARER message' };
-    const principal = await authenticator.login({ ...this.#login, token, canRetry: true });
+    const principal = await this.#authenticator.login({ ...this.#login, token, canRetry: true });
     if (principal !== undefined) return this.#completeLogin(principal, '');
     this.#pendingFailure = 'Authentication failed: the token is not valid here';
     return { is: 'going on', answer: '{"status":"invalid_token"}' };
   }
 
-  async #scram(mechanism: string, authenticator: Authenticator, message: string): Promise<SaslStep> {
+  async #scram(mechanism: string, message: string): Promise<SaslStep> {
     if (!isScramMechanism(mechanism)) throw new Error(`${mechanism} is not supported`);
     try {
       if (this.#exchange === undefined) {
         this.#exchange = new ScramExchange({
           mechanism,
           nonce: this.#random.uuid(),
-          keysOf: (user) => authenticator.scramKeys(user, mechanism),
+          keysOf: (user) => this.#authenticator.scramKeys(user, mechanism),
         });
         return { is: 'going on', answer: this.#exchange.first(message) };
       }
       const { user, isRight, answer } = this.#exchange.final(message);
-      return this.#completeLogin(await authenticator.proved({ ...this.#login, user, canRetry: true }, isRight), answer);
+      return this.#completeLogin(
+        await this.#authenticator.proved({ ...this.#login, user, canRetry: true }, isRight),
+        answer,
+      );
     } catch (error) {
       if (!(error instanceof ScramError)) throw error;
       return { is: 'refused', why: `Authentication failed: ${error.message}` };

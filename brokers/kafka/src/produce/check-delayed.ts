@@ -36,14 +36,14 @@ type Verdict = Buffer | KafkaFailure | undefined;
 
 /** Whether the topic is, or once was, the one for delayed messages. */
 export function isIntake(topic: Topic, { services }: RequestContext): boolean {
-  return topic.name === services.later?.intake || intakeRefusal(topic) !== undefined;
+  return topic.name === services.later.intake || intakeRefusal(topic) !== undefined;
 }
 
 /** Returns `undefined` synchronously for ordinary topics. */
 export function checkDelayed(batch: Buffer, shard: Shard, context: RequestContext): Verdict | Promise<Verdict> {
   const { topic } = shard;
   const { later } = context.services;
-  if (later !== undefined && topic.name === later.intake) return checkAll(batch, shard, later, context);
+  if (topic.name === later.intake) return checkAll(batch, shard, later, context);
   if (intakeRefusal(topic) === undefined) return undefined;
   return failure('INVALID_TOPIC_EXCEPTION', `${topic.name} is for delayed messages, and later.topic does not name it`);
 }
@@ -67,7 +67,7 @@ async function checkAll(
       const topic = await targetOf(name, context);
       if (isFailure(topic)) return topic;
       await context.pace.map(requests, ({ record, when }) => later.check({ topic, record, when }));
-      await context.services.schemas?.check(
+      await context.services.schemas.check(
         topic,
         requests.map(({ record }) => record),
         context.principal,

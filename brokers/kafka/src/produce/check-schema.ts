@@ -30,7 +30,7 @@ const MAX_RECORD_ERRORS = 1000;
 export function schemaCheckFor(batch: Buffer, shard: Shard, { services, principal }: RequestContext): SchemaCheck {
   return {
     check: (topic, records) =>
-      services.schemas?.check(topic, records, principal)?.catch((error: unknown) => {
+      services.schemas.check(topic, records, principal)?.catch((error: unknown) => {
         if (isStorageError(error) && error.retryable) shard.expectAgain(batch);
         throw error;
       }),

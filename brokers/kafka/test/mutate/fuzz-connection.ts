@@ -1,5 +1,6 @@
 import { ClientLog, LogLimit } from '@robustmq/broker-common/internal/net';
 import type { Logger } from '@robustmq/core';
+import { brokerContextDefaults } from '@robustmq/core/internal/testing';
 import { Identity } from '../../src/access/identity.ts';
 import { Connection, type ConnectionPort, type ConnectionServices } from '../../src/connection.ts';
 import { decodeResponse, framed } from '../support/core-client.ts';
@@ -36,7 +37,10 @@ export class FuzzConnection implements ConnectionPort {
     this.#services = services;
     this.#logger = logger;
     this.#connection = new Connection(services, this, {
-      identity: new Identity({ name: 'anonymous', tenant: 'default' }, {}),
+      identity: new Identity(
+        { name: 'anonymous', tenant: 'default' },
+        { ...brokerContextDefaults(), login: { protocol: 'kafka', host: 'client.test' }, random: services.random },
+      ),
       endpoint: { host: 'broker.test', port: 9092 },
       log: new ClientLog(new LogLimit(services.clock), logger, 'client.test'),
     });

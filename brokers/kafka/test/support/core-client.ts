@@ -9,7 +9,7 @@ import {
   systemRandom,
 } from '@robustmq/core';
 import { FramePool, MemoryShare } from '@robustmq/core/internal/runtime';
-import { fakeAuthorizer, VirtualClock } from '@robustmq/core/internal/testing';
+import { brokerContextDefaults, fakeAuthorizer, VirtualClock } from '@robustmq/core/internal/testing';
 import { FakeStorage } from '../../../common/test/fake-storage.ts';
 import { Identity } from '../../src/access/identity.ts';
 import { apis } from '../../src/api/registry.ts';
@@ -81,6 +81,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
         metrics: noopMetrics,
       });
     this.services = {
+      ...brokerContextDefaults(),
       apis,
       storage: this.storage,
       authorizer: fakeAuthorizer(surroundings.authorize),
@@ -108,7 +109,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
         { name: 'anonymous', tenant: 'default' },
         {
           login: { protocol: 'kafka', host: 'client.test' },
-          authenticator: surroundings.authenticator,
+          authenticator: surroundings.authenticator ?? brokerContextDefaults().authenticator,
           random: systemRandom,
         },
       ),

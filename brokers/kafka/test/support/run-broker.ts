@@ -8,7 +8,7 @@ import {
   systemRandom,
 } from '@robustmq/core';
 import { MemoryShare } from '@robustmq/core/internal/runtime';
-import { fakeAuthorizer } from '@robustmq/core/internal/testing';
+import { brokerContextDefaults } from '@robustmq/core/internal/testing';
 import { openNode } from '../../../../core/test/storage/harness.ts';
 import { FakeStorage } from '../../../common/test/fake-storage.ts';
 import kafka from '../../src/index.ts';
@@ -28,11 +28,11 @@ export function contextFor<S extends StorageAdapter>(
   rest: Partial<BrokerContext<KafkaSettings>> = {},
 ): BrokerContext<KafkaSettings> {
   return {
+    ...brokerContextDefaults(),
     instance: 'kafka',
     config: { ...DEFAULT_SETTINGS, port: 0, ...settings },
     storage,
     node: { id: 1, clusterId: 'test-cluster' },
-    authorizer: fakeAuthorizer(),
     memory: new MemoryShare('in flight', 256 * 1024 * 1024),
     clock: systemClock,
     random: systemRandom,

@@ -4,14 +4,7 @@ import type { Message } from '@robustmq/broker-common/internal/mqtt';
 import { ClientLog, clientSecureContext, LogLimit, reachableNodes } from '@robustmq/broker-common/internal/net';
 import { brokerServicesOf } from '@robustmq/broker-common/internal/services';
 import type { StorageAdapter } from '@robustmq/core';
-import {
-  type BridgeInfo,
-  type BrokerContext,
-  isStorageError,
-  type Logger,
-  RobustError,
-  type SessionInfo,
-} from '@robustmq/core';
+import { type BridgeInfo, type BrokerContext, isStorageError, type Logger, type SessionInfo } from '@robustmq/core';
 import { heldTopicOf } from '@robustmq/core/internal/broker';
 import { JSON_CODEC, Service } from '@robustmq/core/internal/cluster';
 import { Condition, deletionTime, Loop, settlesWithin } from '@robustmq/core/internal/runtime';
@@ -89,12 +82,6 @@ export class Bridges {
     const isUsed = this.#configured.size > 0;
     for (const { settings } of this.#configured.values())
       clientSecureContext({ owner: `the bridge ${settings.name}`, tls: settings.tls });
-    if (meta === undefined) {
-      if (!isUsed) return;
-      throw new RobustError('NOT_SUPPORTED', 'bridges need Meta', {
-        hint: 'Open the broker with `meta` in its context',
-      });
-    }
     const rows = new BridgeRows(meta, random);
     const roundEnded = new Condition();
     const round = (): Promise<void> => this.#round(rows).finally(() => roundEnded.notifyAll());
@@ -177,7 +164,7 @@ export class Bridges {
   async #hasBridge(name: string): Promise<boolean> {
     const { meta, random } = this.#ctx;
     if (this.#configured.has(name)) return true;
-    const row = meta && (await new BridgeRows(meta, random).get(name));
+    const row = await new BridgeRows(meta, random).get(name);
     return row !== undefined && row.removedAt === undefined;
   }
 

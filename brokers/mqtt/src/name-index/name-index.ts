@@ -94,7 +94,7 @@ export class NameIndex {
       logger,
       round: () => this.#sync(),
     });
-    if (broker?.meta !== undefined) this.#loop.run();
+    if (broker !== undefined) this.#loop.run();
   }
 
   /** Keeps the topics of these filters indexed for at least `forMs`. */
@@ -185,12 +185,12 @@ export class NameIndex {
   /** Merges this node's wants with those in Meta, in both directions. */
   async #exchangeWants(): Promise<void> {
     const { broker, storage, clock } = this.#options;
-    const row = await broker?.meta?.get(WANTED_KEY);
+    const row = await broker?.meta.get(WANTED_KEY);
     const stored = row === undefined ? [] : wantedCodec.decode(row.value, row.key).wants;
     for (const want of stored) this.#addWant(want);
     for (const [key, [, , until]] of this.#wants) if (until < clock.wall()) this.#wants.delete(key);
     this.#followWanted();
-    if (broker?.meta === undefined || this.#stop.signal.aborted) return;
+    if (broker === undefined || this.#stop.signal.aborted) return;
     const wants = [...this.#wants.values()];
     if (wants.every((want) => stored.includes(want)))
       return row && (await this.#index.sweep((topic, shard) => storage.ownerOf(topic, shard).node !== broker.node.id));

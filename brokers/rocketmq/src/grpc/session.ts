@@ -66,7 +66,7 @@ export class Session {
   }
 
   sweep(now: number): void {
-    const isValid = this.#services.ctx.authenticator?.isValid(this.caller.principal) ?? true;
+    const isValid = this.#services.ctx.authenticator.isValid(this.caller.principal);
     if (!isValid || now - this.#seenAt >= SESSION_TIMEOUT_MS) this.end();
     else this.leases.renew(this.caller, now);
   }

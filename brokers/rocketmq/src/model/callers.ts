@@ -43,7 +43,7 @@ export class Callers {
     this.#ctx = ctx;
     if (accessControl instanceof Access)
       this.#secretKeys = new SecretKeys(accessControl.store, config.secretKeys ?? {}, ctx);
-    ctx.authenticator?.onChange(() => this.#logins.clear());
+    ctx.authenticator.onChange(() => this.#logins.clear());
   }
 
   async login({ accessKey = '', securityToken = '', isSigned }: Credentials, peer: Peer, id = ''): Promise<Caller> {
@@ -62,7 +62,7 @@ export class Callers {
     try {
       caller = await known.caller;
     } finally {
-      if (caller !== undefined && authenticator?.isValid(caller.principal) === false) caller = undefined;
+      if (caller !== undefined && !authenticator.isValid(caller.principal)) caller = undefined;
       if (caller === undefined) this.#logins.delete(key);
     }
     if (caller !== undefined) return caller;
@@ -101,7 +101,7 @@ export class Callers {
 
   /** @throws TOPIC_INVALID */
   maySend(caller: Caller, topic: string): boolean {
-    return this.#ctx.authenticator?.isValid(caller.principal) !== false && this.mayAccessTopic(caller, 'write', topic);
+    return this.#ctx.authenticator.isValid(caller.principal) && this.mayAccessTopic(caller, 'write', topic);
   }
 
   /** Checks a permission without auditing a denial, for listings. */
@@ -134,7 +134,7 @@ export class Callers {
 
   #require({ principal }: Caller, operation: Operation, resource: Resource & { readonly name: string }): void {
     // also runs after a long poll, during which the password may have changed
-    if (this.#ctx.authenticator?.isValid(principal) === false) throw new RocketError('UNAUTHENTICATED', LOGIN_REFUSED);
+    if (!this.#ctx.authenticator.isValid(principal)) throw new RocketError('UNAUTHENTICATED', LOGIN_REFUSED);
     if (this.#ctx.authorizer.authorize(principal, operation, resource)) return;
     throw new RocketError('FORBIDDEN', `${principal.name} may not ${operation} the ${resource.type} ${resource.name}`);
   }
@@ -148,11 +148,11 @@ export class Callers {
       );
     const principal = await (isSigned === undefined
       ? identify(this.#ctx, login)
-      : this.#ctx.authenticator?.proved(login, isSigned && !isReplaced));
+      : this.#ctx.authenticator.proved(login, isSigned && !isReplaced));
     if (principal === undefined) return undefined;
     const caller = { principal };
-    const meter = this.#ctx.authenticator?.meter(principal, { clientId: login.clientId ?? '', protocol: PROTOCOL });
-    if (meter !== undefined) this.#meters.set(caller, meter);
+    const meter = this.#ctx.authenticator.meter(principal, { clientId: login.clientId ?? '', protocol: PROTOCOL });
+    this.#meters.set(caller, meter);
     return caller;
   }
 }

@@ -73,7 +73,7 @@ export class SendService {
       const turn = this.#roundRobin++;
       const prepare = (message: OutgoingMessage): PreparedMessage => this.#prepare(topic, message, turn);
       all = messages.length === 1 ? messages.map(prepare) : await mapPaced(ctx.clock, messages, prepare);
-      const checked = ctx.schemas?.check(
+      const checked = ctx.schemas.check(
         topic,
         all.map(({ record }) => record),
         caller.principal,
@@ -242,8 +242,6 @@ export class SendService {
 
   async #delay(sender: Pick<DelayedMessage, 'by' | 'author'>, all: readonly Delayed[]): Promise<void> {
     const { later } = this.#parts.ctx;
-    if (later === undefined)
-      throw new RocketError('DELIVERY_TIME_INVALID', 'delayed messages are not enabled on this node');
     const messages = all.map(({ shard, record, dueAt }) => ({
       ...sender,
       topic: shard.topic,

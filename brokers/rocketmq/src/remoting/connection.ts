@@ -298,7 +298,7 @@ export class Connection implements Client, Deadline {
   }
 
   #isValid({ caller }: Login): boolean {
-    return this.ctx.authenticator?.isValid(caller.principal) ?? true;
+    return this.ctx.authenticator.isValid(caller.principal);
   }
 
   #begin(request: Command, caller: Caller): void {

@@ -26,7 +26,7 @@ export function openRemoting({ ctx, model, responses }: Services): Frontend {
     responses,
     closed: (connection) => connections.delete(connection),
   };
-  ctx.authenticator?.onChange(() => {
+  ctx.authenticator.onChange(() => {
     for (const connection of connections) connection.checkLogin();
   });
   return {

@@ -1,7 +1,7 @@
 import { DelayedMessages } from '@robustmq/broker-common/internal/delayed';
 import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryShare } from '@robustmq/core/internal/runtime';
-import { fakeAuthorizer } from '@robustmq/core/internal/testing';
+import { brokerContextDefaults } from '@robustmq/core/internal/testing';
 import { expect } from 'vitest';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';
 import { openModel } from '../../src/model/model.ts';
@@ -31,12 +31,12 @@ export async function modelOn({ config, ...node }, processState = { crashed: fal
   // a crashed node runs no timers
   const timer = (ms, run) => systemClock.timer(ms, () => processState.crashed || run());
   const ctx = {
+    ...brokerContextDefaults(),
     clock: { monotonic: () => systemClock.monotonic(), wall: () => systemClock.wall(), timer },
     random: systemRandom,
     logger: silentLogger,
     metrics: noopMetrics,
     memory: new MemoryShare('test', 1 << 24),
-    authorizer: fakeAuthorizer(),
     config: {
       maxMessageBytes: 1 << 20,
       autoCreateTopics: true,

@@ -3,7 +3,7 @@
 import type { Socket } from 'node:net';
 import { noopMetrics, silentLogger, systemRandom } from '@robustmq/core';
 import { MemoryShare } from '@robustmq/core/internal/runtime';
-import { fakeAuthorizer } from '@robustmq/core/internal/testing';
+import { brokerContextDefaults } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import amqplib from 'amqplib';
 import { connectAsync } from 'mqtt';
@@ -82,12 +82,12 @@ async function openAmqp({ storage, clock }: TwoStores): Promise<Client> {
   const isNew = !topologies.has(storage);
   if (isNew) topologies.set(storage, new MemoryMeta());
   const broker = await amqp.open({
+    ...brokerContextDefaults(),
     instance: 'amqp',
     config: { ...SETTINGS, connectTimeoutMs: 600_000, listeners: [{ host: '127.0.0.1', port: 0 }] },
     node: { id: 1, clusterId: 'test' },
     storage,
     meta: topologies.get(storage),
-    authorizer: fakeAuthorizer(),
     memory: new MemoryShare('requests', 1 << 24),
     clock,
     random: systemRandom,

@@ -3,8 +3,10 @@ import { Access } from '@robustmq/broker-common/internal/access';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
+import { ERRORS } from '../../../src/error-codes.ts';
 import { SourceClient } from '../../../src/mirror/client/source-client.ts';
 import { runBroker } from '../../support/run-broker.ts';
+import { scriptedSource } from './scripted-source.ts';
 
 const world = { clock: systemClock, random: systemRandom, logger: silentLogger };
 const pem = (name) => fileURLToPath(new URL(`../../../../../test/support/certificates/${name}.pem`, import.meta.url));
@@ -42,8 +44,11 @@ test.each(['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'])(
 );
 
 test('says that a listener has no SASL', async () => {
-  const connect = await sourceWith({});
-  expect(await connect({ sasl: { mechanism: 'PLAIN', user: 'u', password: 'p' } })).toContain('does not offer PLAIN');
+  const { client } = scriptedSource(
+    { SaslHandshake: () => ({ errorCode: ERRORS.UNSUPPORTED_SASL_MECHANISM, mechanisms: [] }) },
+    { sasl: { mechanism: 'PLAIN', user: 'u', password: 'p' } },
+  );
+  await expect(client.metadata(null)).rejects.toThrow('does not offer PLAIN');
 });
 
 test("presents its certificate, and checks the server's", async () => {

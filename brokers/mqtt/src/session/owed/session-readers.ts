@@ -43,7 +43,7 @@ type Context = Pick<BrokerContext, 'storage' | 'clock' | 'nodes' | 'node' | 'ins
 interface Parts {
   readonly host: Pick<SessionHost, 'stateOf' | 'end' | 'connected' | 'isCluster'>;
   readonly mapping: TopicMapping;
-  readonly progress: GroupProgressStore | undefined;
+  readonly progress: GroupProgressStore;
 }
 
 export class SessionReaders implements ReaderKind {
@@ -88,7 +88,7 @@ export class SessionReaders implements ReaderKind {
       const { topic, shard } = questions[backlog.range] as Question; // an index that this call has sent
       const group = groupOf(backlog);
       if (group !== undefined && !consumed.has(group))
-        consumed.set(group, new OffsetRanges((await this.#parts.progress?.read(group))?.consumed));
+        consumed.set(group, new OffsetRanges((await this.#parts.progress.read(group))?.consumed));
       const claim =
         byRange.get(backlog.range) ??
         new SessionClaim(storage.shard(topic, shard), this.#parts.mapping, () => deletionTime(clock));
