@@ -1,6 +1,7 @@
 import * as core from '@robustmq/core';
-import { decodeRecords, forEachBatch } from '@robustmq/core';
+import { decodeRecords, forEachBatch, noopMetrics, StorageError, silentLogger } from '@robustmq/core';
 import { initCluster } from '@robustmq/core/internal/cluster';
+import { sleep } from '@robustmq/core/internal/runtime';
 import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
@@ -10,7 +11,6 @@ import { persistentEngine } from './disks.ts';
 import { MetaFaults } from './faulty-meta.ts';
 import { Process } from './process.ts';
 
-const { silentLogger, sleep, StorageError, noopMetrics } = core;
 const NODES = [1, 2, 3, 4, 5];
 const SHARDS = 4;
 const PRODUCERS = 6;
