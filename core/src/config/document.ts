@@ -12,6 +12,8 @@ export interface DocumentReader {
   readonly limits: { readonly values: number; readonly depth: number };
 }
 
+const NO_VALUE_HINT = 'Write a space after each colon, and put a string with a comma in quotes';
+
 /** Parses YAML with the same options for files, flags and the environment. */
 export function parseYaml(text: string, options: Parameters<typeof parseDocument>[1] = {}): Document.Parsed {
   return parseDocument(text, { prettyErrors: false, strict: true, uniqueKeys: true, merge: true, ...options });
@@ -55,9 +57,12 @@ export function dataOf(document: Document, reader: DocumentReader): Json {
       const { key, value } = pair;
       if (!isScalar(key) || typeof key.value === 'object')
         return reader.fail('CONFIG_SYNTAX', startOf(key), path, 'a key must be a plain word');
+      // as in `{ password:secret }` or `{ password: sec,ret }`, so the key must not get into a path or a message
+      if (value === null)
+        return reader.fail('CONFIG_SYNTAX', startOf(key), path, 'this text has no value', NO_VALUE_HINT);
       const name = key.source ?? String(key.value);
       const inner = [...path, name];
-      reader.mark?.(inner, startOf(value ?? key), startOf(key));
+      reader.mark?.(inner, startOf(value), startOf(key));
       put(object, name, convert(value, inner, depth + 1));
     }
     return object;

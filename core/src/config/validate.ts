@@ -186,6 +186,11 @@ function describe(error: ErrorObject, printable: unknown = error.data, isHidden 
       const wanted = unit ?? (schema.allowNever === true ? 'ms' : undefined);
       const missing = wanted && missingUnit(wanted, given.replaceAll('"', ''));
       if (missing) return { code: 'CONFIG_TYPE', path, message: missing, hint: undefined };
+      // `password:secret` is such a text, so it is not quoted
+      if (wanted === undefined && typeof error.data === 'string' && [params.type].flat().includes('object')) {
+        const hint = ['Write a space after each colon', acceptedValues(schema)].filter(Boolean).join('. ');
+        return { code: 'CONFIG_TYPE', path, message: `text is not ${typeName(params.type)}`, hint };
+      }
       return {
         code: 'CONFIG_TYPE',
         path,
@@ -267,7 +272,6 @@ function parsePointer(text: string): (string | number)[] {
     .map((step) => (/^(0|[1-9][0-9]*)$/.test(step) ? Number(step) : step));
 }
 
-/** A map or list is never quoted, because it may contain a secret. */
 /** What a setting accepts, beyond the name of its type. */
 function acceptedValues(schema: Record<string, unknown>): string | undefined {
   if (Array.isArray(schema.enum)) return `Write one of ${schema.enum.filter((one) => one !== null).join(', ')}`;
@@ -281,6 +285,7 @@ function acceptedValues(schema: Record<string, unknown>): string | undefined {
   return hints.filter(Boolean).join('. ') || undefined;
 }
 
+/** A map or list is never quoted, because it may contain a secret. */
 function show(value: unknown): string {
   if (Array.isArray(value)) return 'a list';
   if (isObject(value)) return 'a map';

@@ -127,7 +127,7 @@ test.each<readonly [string, ConfigInput, string]>([
   ],
   ['a full-width colon', { yaml: 'data: x\nadmin：\n  port: 1' }, '2:1: not valid YAML'],
   ['no space after a colon', { yaml: 'admin:\n  port:1\n  host: x' }, '2:3: not valid YAML'],
-  ['no space after the only colon', { yaml: 'admin:\n  port:1' }, '2:3: admin: "port:1" is not a map of settings'],
+  ['no space after the only colon', { yaml: 'admin:\n  port:1' }, '2:3: admin: text is not a map of settings'],
   ['an unquoted asterisk', { yaml: 'topics:\n  - match: *' }, '2:12: * refers to an anchor in YAML'],
   [
     'an unquoted leading asterisk',
@@ -142,7 +142,7 @@ test.each<readonly [string, ConfigInput, string]>([
   ],
   ['a dot as thousands separator', { yaml: 'node: {id: 10.000}' }, '1:12: node.id: "10.000" is not a whole number'],
   ['a comma as thousands separator', { yaml: 'node: {id: "1,500"}' }, '1:12: node.id: "1,500" is not a whole number'],
-  ['a comma that ends a value', { yaml: 'node: {id: 10,000}' }, 'node.000: there is no such setting'],
+  ['a comma that ends a value', { yaml: 'node: {id: 10,000}' }, '1:15: node: this text has no value'],
   ['a key in another letter case', { yaml: 'Data: ./x' }, '1:1: Data: there is no such setting. Did you mean data?'],
   ['a required key in another letter case', { yaml: 'engines: {a: {Use: memory}}' }, 'Is Use a typo for it?'],
   ['a value in place of a map', { yaml: 'defaults: {retention: 10GB}' }, 'Its settings are ms, bytes'],
@@ -167,6 +167,18 @@ test.each([
     { sets: [`access={adminPassword: ${password}}`] },
   ])
     expect(await loadError(given)).not.toContain('hunter2');
+});
+
+test.each([
+  ['access:\n  adminPassword:hunter2', 'Write a space after each colon'],
+  ['access:\n  adminPassword=hunter2', 'Write a space after each colon'],
+  ['access: { adminPassword:hunter2 }', 'Write a space after each colon'],
+  ['access: { adminPassword: ab,hunter2 }', 'a string with a comma in quotes'],
+  ['engines: { secret:hunter2 }', 'Write a space after each colon'],
+])('a password that a typo has turned into a name or a section is not printed: %s', async (yaml, hint) => {
+  const error = await loadError({ yaml });
+  expect(error).not.toContain('hunter2');
+  expect(error).toContain(hint);
 });
 
 test.each([
