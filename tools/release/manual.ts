@@ -1,13 +1,13 @@
 // The manual as it is installed. docs/decisions/095-root-package.md explains the rules.
-import { cpSync, existsSync, globSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, globSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { mapLinks } from './links.ts';
 
 /** The manual's folder in `@robustmq/server`, and in `built/` of the root package. */
 export const MANUAL = 'manual';
 
-/** Pages, pictures and configuration, but no source code. */
-const MANUAL_FILE = /\.(md|png|svg|yaml|yml|json|proto)$/;
+/** Pages link to this code as evidence, and it runs only in a clone. */
+const EVIDENCE = /(^|\/)(test|bench|mutants)\/.*\.[cm]?[jt]s$/;
 
 /** Copies the README, and the files that can be reached from it by links, to `folder` in the repository's layout. */
 export function stageManual(folder: string): void {
@@ -17,7 +17,7 @@ export function stageManual(folder: string): void {
     if (!file.endsWith('.md')) continue;
     mapLinks(readFileSync(file, 'utf8'), (path) => {
       const target = fileOf(join(dirname(file), path));
-      if (MANUAL_FILE.test(target)) files.add(target);
+      if (statSync(target).isFile() && !EVIDENCE.test(target)) files.add(target);
       return path;
     });
   }
