@@ -298,7 +298,7 @@ class LevelMetaStore implements LevelMeta {
     const cause = this.#failure?.cause;
     this.#unknownGroup = undefined;
     this.#failure = undefined;
-    this.#logger.info({ revision }, 'the Meta database takes writes again');
+    this.#logger.info({ recovered: true }, 'the Meta database takes writes again');
     if (unknown === undefined) return true;
     // if the callers were already told that the outcome is unknown, this only notifies the watchers
     if (revision === unknown.outcome.commits.at(-1)?.revision) this.#respond(unknown);

@@ -318,7 +318,7 @@ export class Link {
     this.#creditBytes = hello.credit ?? MAX_MESSAGE_BYTES;
     this.#credit = new Credit(this.#creditBytes);
     this.#backoff.reset();
-    if (this.#lastError !== undefined) logger.info({ node: to }, 'another node is reached again');
+    if (this.#lastError !== undefined) logger.info({ node: to, recovered: true }, 'another node is reached again');
     this.#lastError = undefined;
     this.#sendWaiting();
   }

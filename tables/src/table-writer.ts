@@ -383,7 +383,7 @@ export class TableWriter {
     if (stored === undefined) return;
     const { problem } = this;
     await rows.write({ ...stored.row, problem }, stored.revision);
-    if (problem === undefined) logger.info({ topic: stored.row.topic }, 'the table has recovered');
+    if (problem === undefined) logger.info({ topic: stored.row.topic, recovered: true }, 'the table has recovered');
     else logger.warn({ topic: stored.row.topic, problem }, 'the table cannot be updated; retrying');
   }
 }

@@ -300,7 +300,7 @@ export class Member {
       if (!result.ok) continue;
       this.#session = next.session;
       if (impairment !== this.#row?.impaired) {
-        if (impairment === undefined) logger.info({}, 'this node can serve again');
+        if (impairment === undefined) logger.info({ recovered: true }, 'this node can serve again');
         else logger.warn({ impairment }, 'this node is impaired: other nodes take its shards over');
       }
       if (next.failures !== this.#row?.failures || this.#row?.impaired !== undefined)

@@ -47,8 +47,7 @@ export class LogRepeats {
 
   add(entry: LogEntry): void {
     const isFault = entry.level === 'warn' || entry.level === 'error';
-    // a component that reports its state under one message has recovered
-    if (!isFault) this.flush(({ msg, engine }) => msg === entry.msg && engine === entry.engine);
+    if (!isFault) this.flush((fault) => isRecoveryFrom(fault, entry));
     if (!isFault || this.#isNew(entry)) this.#write(entry);
   }
 
@@ -98,6 +97,13 @@ export class LogRepeats {
     // the last repeat may be old, and a line's time must not precede that of the line before it
     this.#write({ ...last, time: new Date(this.#clock.wall()).toISOString(), repeated, seconds, lastAt: last.time });
   }
+}
+
+/** A line ends the faults with its own message and engine, or, if it has `recovered`, those that have all its fields. */
+function isRecoveryFrom(fault: LogEntry, line: LogEntry): boolean {
+  if (line.recovered !== true) return fault.msg === line.msg && fault.engine === line.engine;
+  const { level: _level, time: _time, msg: _msg, recovered: _recovered, ...subject } = line;
+  return Object.entries(subject).every(([name, value]) => fault[name] === value);
 }
 
 /** Lines with the same key report the same fault. Numbers in an error's message are ignored. */

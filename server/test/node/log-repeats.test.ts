@@ -95,3 +95,16 @@ test('the level debug shows every line with its stack trace', () => {
   for (const _ of [1, 2]) logger.warn({ err: denied('c/1') }, 'failed');
   expect(lines.map(({ err }) => /\n +at /.test(err.stack))).toEqual([true, true]);
 });
+
+test('a recovery ends the faults of its subject, so no summary follows it and the next outage is logged', async () => {
+  const { clock, lines, logger } = world();
+  const fail = (node) => logger.warn({ node, why: 'closed' }, 'unreachable');
+  for (const node of [2, 2, 3, 3]) fail(node);
+  logger.info({ node: 3, recovered: true }, 'reached');
+  await clock.advance(2 * MINUTE);
+  for (const node of [2, 3]) fail(node);
+
+  const of = (id) => lines.filter(({ node }) => node === id).map(({ msg, repeated = 0 }) => `${msg} ${repeated}`);
+  expect(of(3)).toEqual(['unreachable 0', 'unreachable 1', 'reached 0', 'unreachable 0']);
+  expect(of(2)).toEqual(['unreachable 0', 'unreachable 1']);
+});

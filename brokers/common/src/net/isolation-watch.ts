@@ -15,21 +15,16 @@ export function watchIsolation(
   if (nodes === undefined) return () => {};
   let wasIsolated = false;
   let timer: Timer;
-  let isolations = 0;
   const check = (): void => {
     timer = clock.timer(CHECK_INTERVAL_MS, check);
     const isIsolated = storage.placement.isIsolated();
     if (isIsolated === wasIsolated) return;
     wasIsolated = isIsolated;
     if (!isIsolated) {
-      logger.info({}, 'this node is no longer isolated, and accepts clients again');
+      logger.info({ recovered: true }, 'this node is no longer isolated, and accepts clients again');
       return;
     }
-    // numbered, because the log would hold back an equal line and end with "no longer isolated"
-    logger.warn(
-      { isolation: ++isolations },
-      'this node is isolated from its cluster: disconnecting clients so that they use other nodes',
-    );
+    logger.warn({}, 'this node is isolated from its cluster: disconnecting clients so that they use other nodes');
     onIsolated();
   };
   timer = clock.timer(CHECK_INTERVAL_MS, check);

@@ -143,7 +143,7 @@ export class Source {
     this.#nextView = undefined;
     try {
       this.#view = new SourceView(await this.client.metadata(null));
-      if (this.#error !== undefined) logger.info({ source }, 'a source can be reached again');
+      if (this.#error !== undefined) logger.info({ source, recovered: true }, 'a source can be reached again');
       this.#error = undefined;
       return this.#view;
     } catch (error) {

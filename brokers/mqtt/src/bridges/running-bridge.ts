@@ -302,7 +302,7 @@ export class RunningBridge {
       if (this.isConnected) this.since = ctx.clock.wall();
       const direction = progress.out.isStalled ? 'out' : 'in';
       if (this.isStalled) logger.warn({ direction, why: this.lastError?.message }, 'a bridge is stalled');
-      else logger.info({}, 'a bridge is no longer stalled');
+      else logger.info({ recovered: true }, 'a bridge is no longer stalled');
     }
   }
 

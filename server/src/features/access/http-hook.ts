@@ -89,7 +89,7 @@ export class HttpHook implements ExternalAuthenticator {
     const timer = clock.timer(timeoutMs, () => timeout.abort(new Error(`no response in ${timeoutMs} ms`)));
     try {
       const answer = await post(this.#settings.url, payload, user, timeout.signal);
-      if (this.#failure !== undefined) logger.info({}, 'access.hook is responding again');
+      if (this.#failure !== undefined) logger.info({ recovered: true }, 'access.hook is responding again');
       this.#failure = undefined;
       return answer;
     } catch (error) {
