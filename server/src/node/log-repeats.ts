@@ -99,7 +99,7 @@ export class LogRepeats {
   }
 }
 
-/** A line ends the faults with its own message and engine, or, if it has `recovered`, those that have all its fields. */
+/** A line ends the faults with its message and engine, or, if it has `recovered`, those that have all its fields. */
 function isRecoveryFrom(fault: LogEntry, line: LogEntry): boolean {
   if (line.recovered !== true) return fault.msg === line.msg && fault.engine === line.engine;
   const { level: _level, time: _time, msg: _msg, recovered: _recovered, ...subject } = line;
