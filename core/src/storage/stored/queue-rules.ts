@@ -19,7 +19,7 @@ import { type TopicRow, type TopicTable, topicOf } from '../../topics/table.ts';
 export const QUEUE_RULES_CHECKED_KEY = 'cluster/queue-rules-checked';
 const codec = rowCodec('Y', 1, () => ({}));
 const HINT =
-  "A queue's topic takes the first rule that matches its own name or the queue's, and %t is the queue's name. Put a rule with the topic's name and its previous settings first. In a cluster, apply it on the previous release, with `cluster rules --apply`. `robust-server start --accept-data-loss` accepts the new settings";
+  "A queue's topic takes the first rule that matches its own name or the queue's, and %t is the queue's name. Put a rule with the topic's name and its previous settings first, and write its subjects without %t. In a cluster, apply it on the previous release, with `cluster rules --apply`. `robust-server start --accept-data-loss` accepts the new settings";
 
 type Environment = Pick<ShardEnvironment, 'meta' | 'engines' | 'random' | 'logger'>;
 
