@@ -23,6 +23,10 @@ test('records keep their names while nodes start, stop, crash and conflict', { t
   for (const [what, count] of Object.entries(totals)) expect(count, what).toBeGreaterThan(100);
 });
 
+test('a node that hears late that a change was taken back names new records correctly', async () => {
+  await simulate(new SeededRandom(474_571_346_172), { conflicts: 0, ended: 0, deleted: 0, published: 0 });
+});
+
 test('a failure that lasts is logged as a warning after a minute, and then every hour', async () => {
   const cluster = new SimulatedCluster([1]);
   const first = cluster.start(1, MAPPED);

@@ -21,9 +21,9 @@ const MAX_CONFLICTS = 100;
 const QUIET_ROUNDS = 2;
 const ROUNDS_PER_WARNING = 120;
 
-/** A row that the caller has just written, so that the other nodes need not wait for their watch. */
+/** The rows of a caller that has just written one, so that the other nodes need not wait for their watch. */
 interface Request {
-  readonly written?: readonly [key: string, row: PeriodRow, revision: number];
+  readonly periods?: readonly StoredPeriod[];
 }
 
 interface Failure {
@@ -79,9 +79,9 @@ export class MappingHistory {
     this.#own = rulesOf(mapping);
     this.#loop = new Loop({ name: 'mappings', intervalMs: INTERVAL_MS, clock, logger, round: () => this.#maintain() });
     this.#service = valueService(ctx.nodes, `${ctx.instance}.mappings`);
-    this.#stopServing = this.#service.serve(async ({ written }) => {
-      if (written === undefined) return this.#own;
-      rows.take(...written);
+    this.#stopServing = this.#service.serve(async ({ periods }) => {
+      if (periods === undefined) return this.#own;
+      for (const { number, row, revision } of periods) rows.take(String(number), row, revision);
       await this.#apply();
       return this.#own;
     });
@@ -160,8 +160,8 @@ export class MappingHistory {
     this.#rows.take(String(number), row, result.revision);
     void this.#apply();
     if (row !== undefined && this.#mapping.hasChanged) {
-      const written = [String(number), row, result.revision] as const;
-      await this.#service.callAll(otherNodeIds(storage, node.id), { written }, { timeoutMs: START_TIMEOUT_MS });
+      const periods = this.#periods();
+      await this.#service.callAll(otherNodeIds(storage, node.id), { periods }, { timeoutMs: START_TIMEOUT_MS });
     }
     return 'done';
   }

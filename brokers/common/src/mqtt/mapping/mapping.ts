@@ -10,7 +10,7 @@ export class TopicMapping implements Naming {
   readonly current: RuleSet;
   #periods: readonly Period[];
   #topics: ReadonlySet<string>;
-  /** Another node may still store messages by other rules. */
+  /** Another node may still store new messages by other rules, or name them so. */
   #isMixed = false;
   /** By shard. They depend on the topic's annotations, so they are valid for one version of the topic. */
   #ranges = new WeakMap<Place, { readonly topic: NamedTopic; readonly newest: NamedRange }>();
@@ -45,7 +45,8 @@ export class TopicMapping implements Naming {
     const hasCurrent = periods.some(({ rules, ends }) => rules === this.current && ends === undefined);
     this.#periods = hasCurrent ? periods : [...periods, { rules: this.current }];
     this.#topics = new Set(this.#periods.flatMap(({ rules }) => [...rules.topics]));
-    this.#isMixed = this.#periods.filter(({ ends }) => ends === undefined).length > 1;
+    // a node that has not heard of the end of a later period would name a new message by it
+    this.#isMixed = this.#periods.findIndex(({ ends }) => ends === undefined) < this.#periods.length - 1;
     this.#ranges = new WeakMap();
   }
 
