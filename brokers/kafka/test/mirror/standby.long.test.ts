@@ -100,9 +100,11 @@ test('a source that does not tell its settings is named, and its queues are infe
   await expect.poll(() => getTopicHold(target.storage.topic('t'))?.isRestored).toBe(true);
   await mirror.reaches('t', { settingsNotTaken: [{ name: expect.stringContaining('deadLetterTopic') }] });
   expect((await mirror.status()).sources[0].notCopied).toContain('any users');
-  // it only looks like a queue's topic: the source has no progress for it, so only the groups are in doubt
+  // such a source does not rule out any kind of state
   await source.write('t', ['a']);
-  await expect(mirror.control.promote({ source: 'old' })).rejects.toThrow(/^(the source may hide groups[^;]*(; |$))+$/);
+  await expect(mirror.control.promote({ source: 'old' })).rejects.toThrow(
+    /may hide groups.*may not be empty.*whether it has MQTT sessions.*let the mirror's user describe the cluster/,
+  );
 });
 
 test.each([
