@@ -52,6 +52,7 @@ class Search {
   readonly #links: NodeLinks;
   #tls: RaftMetaOptions['tls'];
   #detail = '';
+  #changes = 0;
 
   constructor(self: Candidate, token: string, options: RaftMetaOptions) {
     const { tls, clock = systemClock, random = systemRandom } = options;
@@ -138,9 +139,12 @@ class Search {
     }
   }
 
+  /** Each line has its own number, or the log would hold back a reason that returns, and summarize it too late. */
   #report(reason: string): void {
-    this.#detail = `waiting for the cluster: ${reason}`;
-    this.#options.logger.warn({}, this.#detail);
+    const detail = `waiting for the cluster: ${reason}`;
+    if (detail === this.#detail) return;
+    this.#detail = detail;
+    this.#options.logger.warn({ change: ++this.#changes }, detail);
   }
 }
 

@@ -1,4 +1,5 @@
 import { rename } from 'node:fs/promises';
+import { silentLogger } from '@robustmq/core';
 import { expect, it } from 'vitest';
 import { freePort } from '../../../../test/support/free-port.ts';
 import { realNodes, TOKEN, tlsOf, votersOf } from '../real-nodes.ts';
@@ -22,6 +23,23 @@ function start(options) {
   opened.catch(() => {}); // tests that stop the node do not await it
   return { ...started, opened };
 }
+
+it('a waiting node logs each new reason once, in lines that the log does not summarize later', async () => {
+  const lines = [];
+  const logger = { ...silentLogger, warn: (fields, message) => lines.push(JSON.stringify([fields, message])) };
+  logger.child = () => logger;
+  const { nodes, addrs } = await listed(3);
+  const first = start({ ...nodes[0], logger });
+  await expect.poll(first.detail).toMatch(`${addrs[1]} refuses connections`);
+  const second = start(nodes[1]);
+  await expect.poll(first.detail).not.toMatch(`${addrs[1]} refuses connections`);
+  await expect.poll(second.detail).toMatch(`${addrs[2]} refuses connections`);
+  await Promise.all([first, second, start(nodes[2])].map(({ opened }) => opened));
+
+  const waiting = lines.filter((line) => line.includes('waiting for the cluster'));
+  expect(waiting.map((line) => JSON.parse(line)[0].change)).toEqual(waiting.map((_, at) => at + 1));
+  expect(waiting.length).toBeGreaterThan(1);
+});
 
 it('nodes with TLS form one cluster, admit unlisted nodes, and find each other at new addresses', async () => {
   const tls = tlsOf('server', 'authority');
