@@ -153,6 +153,11 @@ interface DescribedError {
   readonly hint: string | undefined;
 }
 
+const HOW_TO_WRITE: Readonly<Record<string, string>> = {
+  object: 'Write a space after each colon',
+  array: 'Put its items in [brackets]',
+};
+
 /** `printable` is the form of the value that is safe to quote. */
 function describe(error: ErrorObject, printable: unknown = error.data, isHidden = false): DescribedError {
   const path = parsePointer(error.instancePath);
@@ -186,9 +191,13 @@ function describe(error: ErrorObject, printable: unknown = error.data, isHidden 
       const wanted = unit ?? (schema.allowNever === true ? 'ms' : undefined);
       const missing = wanted && missingUnit(wanted, given.replaceAll('"', ''));
       if (missing) return { code: 'CONFIG_TYPE', path, message: missing, hint: undefined };
-      // `password:secret` is such a text, so it is not quoted
-      if (wanted === undefined && typeof error.data === 'string' && [params.type].flat().includes('object')) {
-        const hint = ['Write a space after each colon', acceptedValues(schema)].filter(Boolean).join('. ');
+      // text in place of a map or a list may be `password:secret` or a secret item, so it is not quoted
+      const how = [params.type]
+        .flat()
+        .map((type) => HOW_TO_WRITE[String(type)])
+        .find(Boolean);
+      if (how !== undefined && wanted === undefined && typeof error.data === 'string') {
+        const hint = [how, acceptedValues(schema)].filter(Boolean).join('. ');
         return { code: 'CONFIG_TYPE', path, message: `text is not ${typeName(params.type)}`, hint };
       }
       return {

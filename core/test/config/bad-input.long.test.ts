@@ -195,6 +195,9 @@ test('a map or list of the wrong type is not quoted, because it may contain a se
     { path: 'bridges', message: 'a map is not a list' },
     { path: 'hub', message: 'a list is not a map of settings' },
   ]);
+  expect(validateData({ bridges: 'hunter2' }, schema)).toEqual([
+    { path: 'bridges', message: 'text is not a list. Put its items in [brackets]' },
+  ]);
 });
 
 test('an invalid secret is not echoed in the error', () => {
