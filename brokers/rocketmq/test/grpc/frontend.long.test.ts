@@ -5,7 +5,7 @@ import { connect, createServer } from 'node:net';
 import { credentials, status } from '@grpc/grpc-js';
 import { silentLogger } from '@robustmq/core';
 import { MemoryShare } from '@robustmq/core/internal/runtime';
-import { VirtualClock } from '@robustmq/core/internal/testing';
+import { brokerContextDefaults, VirtualClock } from '@robustmq/core/internal/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { RocketError } from '../../src/errors.ts';
 import { openGrpc } from '../../src/grpc/front.ts';
@@ -34,7 +34,7 @@ async function openFrontend(model, config = {}) {
   const responses = new ResponsePool(1024 * 1024);
   const front = openGrpc({
     responses,
-    ctx: { clock, memory, config: { maxMessageBytes: 1024, ...config } },
+    ctx: { ...brokerContextDefaults(), clock, memory, config: { maxMessageBytes: 1024, ...config } },
     model: { login: async () => ({ principal: { name: 'ann' } }), ...model },
   });
   const server = createServer((socket) =>

@@ -13,7 +13,7 @@ test('waiting retries, positions and pollers do not grow in four months', async 
   const node = await VirtualNode.open();
   const { clock, storage } = node;
   // without memory, the key index writes in every round, so that its topic levels off by the second month
-  const context = { ...node.contextOf('rocketmq'), config: { keyIndexBytes: 0 } };
+  const context = { ...node.contextOf('rocketmq'), config: { keyIndexBytes: 1 } };
   const { model, caller, receive, ack, send } = await clock.run(modelOn(context));
   const queues = Queues.acquire({ storage });
   onTestFinished(() => clock.run(Promise.all([queues.release(), closeTestNodes()])));
