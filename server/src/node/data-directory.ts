@@ -70,7 +70,9 @@ export async function openDataDirectory(path: string): Promise<DataDirectory> {
       engineDir: (instance) => join(path, 'engines', instance),
       raiseFormat: (to) =>
         writes.run(FORMAT_FILE, async () => {
-          if (to > format) format = await writeFormat(path, to);
+          if (to <= format) return;
+          await overwriteFormat(path, to);
+          format = to;
         }),
       release: () => lock.release(),
     };
@@ -124,7 +126,10 @@ async function refuseForeign(path: string): Promise<void> {
 async function checkFormat(path: string): Promise<number> {
   const file = join(path, FORMAT_FILE);
   const text = await readIfExists(file);
-  if (text === undefined) return writeFormat(path, FIRST_FORMAT);
+  if (text === undefined) {
+    await writeAtomically(path, file, formatLine(FIRST_FORMAT));
+    return FIRST_FORMAT;
+  }
   const [, format] = /^robustmq data ([1-9][0-9]{0,8})\n$/.exec(text) ?? [];
   if (format === undefined)
     throw new StorageError('CORRUPT', `the file contains ${JSON.stringify(text.slice(0, 40))}`, {
@@ -135,9 +140,18 @@ async function checkFormat(path: string): Promise<number> {
   return Number(format);
 }
 
-async function writeFormat(path: string, format: number): Promise<number> {
-  await writeAtomically(path, join(path, FORMAT_FILE), `robustmq data ${format}\n`);
-  return format;
+/**
+ * The file is not replaced, because its inode tells the directory from a copy (place.ts). The line never gets shorter
+ * and lies within one sector, so a power cut leaves the old or the new one.
+ */
+async function overwriteFormat(path: string, format: number): Promise<void> {
+  await using handle = await openFile(join(path, FORMAT_FILE), 'r+');
+  await handle.write(formatLine(format), 0);
+  await handle.datasync();
+}
+
+function formatLine(format: number): string {
+  return `robustmq data ${format}\n`;
 }
 
 /**

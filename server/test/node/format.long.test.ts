@@ -6,6 +6,7 @@ import { ANNOUNCEMENT, nodeCodec, raiseFormat, readFormat } from '@robustmq/core
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../../../test/support/free-port.ts';
+import { placeOf } from '../../src/node/place.ts';
 import { withNodes } from '../support/engine-nodes.ts';
 import { command, urlOf, withNode } from '../support/node-fixture.ts';
 
@@ -37,6 +38,15 @@ describe('a single node', () => {
       expect([node.storage.placement.hasFormat(2), node.storage.placement.hasFormat(3)]).toEqual([true, false]);
       expect((await command(['status'], { node })).out).toMatch(/^format +2$/m);
       expect(await (await fetch(`${urlOf(node)}/metrics`)).text()).toMatch(/^robust_format\S* 2$/m);
+    }));
+
+  test('keeps its place when the format rises, so that it need not claim its stores after a crash', () =>
+    withNodes(undefined, async ({ start, folder }) => {
+      const place = () => placeOf({ config: { data: join(folder, '1') } });
+      await expect(start(1, await takenPort())).rejects.toMatchObject({ code: 'PORT_IN_USE' });
+      const before = await place();
+      await start(1);
+      expect([await formatFile(folder, '1'), await place()]).toEqual(['robustmq data 2', before]);
     }));
 
   test('passes the format on to a directory that is restored from its snapshot', () =>
