@@ -153,6 +153,7 @@ interface DescribedError {
   readonly hint: string | undefined;
 }
 
+const TURN_ON_HINT = 'Write {} to turn it on with its defaults';
 const HOW_TO_WRITE: Readonly<Record<string, string>> = {
   object: 'Write a space after each colon',
   array: 'Put its items in [brackets]',
@@ -191,11 +192,9 @@ function describe(error: ErrorObject, printable: unknown = error.data, isHidden 
       const wanted = unit ?? (schema.allowNever === true ? 'ms' : undefined);
       const missing = wanted && missingUnit(wanted, given.replaceAll('"', ''));
       if (missing) return { code: 'CONFIG_TYPE', path, message: missing, hint: undefined };
+      const types = [params.type].flat();
       // text in place of a map or a list may be `password:secret` or a secret item, so it is not quoted
-      const how = [params.type]
-        .flat()
-        .map((type) => HOW_TO_WRITE[String(type)])
-        .find(Boolean);
+      const how = types.map((type) => HOW_TO_WRITE[String(type)]).find(Boolean);
       if (how !== undefined && wanted === undefined && typeof error.data === 'string') {
         const hint = [how, acceptedValues(schema)].filter(Boolean).join('. ');
         return { code: 'CONFIG_TYPE', path, message: `text is not ${typeName(params.type)}`, hint };
@@ -204,7 +203,7 @@ function describe(error: ErrorObject, printable: unknown = error.data, isHidden 
         code: 'CONFIG_TYPE',
         path,
         message: `${given} is not ${unit === undefined ? typeName(params.type) : UNIT_EXAMPLES[unit]}`,
-        hint: acceptedValues(schema),
+        hint: error.data === true && types.includes('object') ? TURN_ON_HINT : acceptedValues(schema),
       };
     }
     case 'enum': {
