@@ -10,10 +10,11 @@ import { benchmarkPages } from '../../bench/docs/pages.ts';
 import { allErrors } from '../../server/src/features/registry.ts';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../../server/src/node/plugins.ts';
 import { codesInSource, filesBelow, metricNamesInSource, metricsInSource, pages, ROOT } from '../../tools/docs/docs.ts';
+import { suitesPage } from '../../tools/docs/suites.ts';
 import { headingsOf } from '../support/headings.ts';
 
 describe('the generated pages match the output of `npm run docs`:', async () => {
-  for (const { path, text } of [...(await pages()), ...benchmarkPages()])
+  for (const { path, text } of [...(await pages()), suitesPage(), ...benchmarkPages()])
     test(path, () =>
       expect(readFileSync(join(ROOT, path), 'utf8') === text, `${path} is out of date: run npm run docs`).toBe(true),
     );

@@ -1,4 +1,4 @@
-// Generates the parts of docs/ that derive from the source: error codes, metrics, settings and features.
+// Generates the parts of docs/ that derive from the source: error codes, metrics and settings.
 // `npm run docs` writes them, and test/repository/docs.node.test.ts checks that they are current.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -8,7 +8,6 @@ import { TOPIC_SETTINGS } from '@robustmq/core/internal/settings';
 import { allErrors } from '../../server/src/features/registry.ts';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../../server/src/node/plugins.ts';
 import { fillSections, type Page } from './generated-page.ts';
-import { suitesTable } from './suites.ts';
 
 export const ROOT: string = join(import.meta.dirname, '../..');
 
@@ -28,7 +27,6 @@ export async function pages(): Promise<readonly Page[]> {
       path: 'docs/metrics-and-errors.md',
       text: fillSections('docs/metrics-and-errors.md', { metrics: metricsTable(), errors: errorsExplained() }),
     },
-    { path: 'test/README.md', text: fillSections('test/README.md', { suites: suitesTable() }) },
   ];
 }
 

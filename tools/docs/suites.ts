@@ -1,7 +1,12 @@
 import { SUITES } from '../suites/parts.ts';
+import { fillSections, type Page } from './generated-page.ts';
+
+export function suitesPage(): Page {
+  return { path: 'test/README.md', text: fillSections('test/README.md', { suites: suitesTable() }) };
+}
 
 /** The table of suites in test/README.md. */
-export function suitesTable(): string {
+function suitesTable(): string {
   const rows = Object.entries(SUITES).map(([name, { what, needs = [], notes = '' }]) => {
     // `commands kcat` installs kcat, and any other script is named after what it installs
     const installs = new Set(
