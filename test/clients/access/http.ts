@@ -67,8 +67,6 @@ const node = [
     effect: async (a) => !(await a.shows(`retained?filter=m/${a.id}`, a.id)),
     audit: 'retained/delete',
   }),
-  route('GET /api/v1/rollback/{release}', ALTER, { params: 'a633bc55' }),
-  route('POST /api/v1/rollback/{release}/clear', ALTER, { params: 'a633bc55', audit: 'a633bc55/clear' }),
   route('POST /api/v1/clock/accept', ALTER, { audit: 'clock/accept' }),
   route('POST /api/v1/cluster/nodes/{id}/drain', ALTER, { params: 3, body: { force: true }, audit: 'nodes/3/drain' }),
   route('DELETE /api/v1/cluster/nodes/{id}/drain', ALTER, { params: 1, audit: 'nodes/1/drain' }),
