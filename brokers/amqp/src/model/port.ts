@@ -185,4 +185,6 @@ export interface OutcomeDetails {
   readonly isReleased: boolean;
   /** Headers to set on the message. */
   readonly headers?: FieldTable | undefined;
+  /** Called if there is no room for the headers. The message is then released unchanged, whatever the outcome. */
+  readonly refused?: ((reason: string) => void) | undefined;
 }

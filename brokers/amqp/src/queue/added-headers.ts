@@ -9,21 +9,22 @@ const MAX_HEADERS_WEIGHT = 65_536;
 
 /**
  * Sets a consumer's headers on a delivered message. A queue in a topic stores them with its progress.
- * @returns false if there is no room for them
+ * @returns the reason if there is no room for them
  */
-export function addHeaders(item: Item, added: FieldTable, backing: Backing): boolean {
+export function addHeaders(item: Item, added: FieldTable, backing: Backing): string | undefined {
   const { properties } = item.message;
   const headers = new Map([...(properties.headers ?? []), ...added]);
   const weight = tableSizeInMemory(headers);
   const growth = weight - tableSizeInMemory(properties.headers);
-  if (weight > MAX_HEADERS_WEIGHT || !backing.resize(item, growth)) return false;
+  if (weight > MAX_HEADERS_WEIGHT) return "the message's headers would exceed 64 KiB";
+  if (!backing.resize(item, growth)) return 'the queue has no memory left for them';
   item.isModified = true;
   item.hasUnreportedHeaders = true;
   item.weight += growth;
   // the values are views, which would pin larger buffers
   const copy = decodeTable(unpooledCopy(encodeTable(headers)));
   item.message = { ...item.message, properties: { ...properties, headers: copy } };
-  return true;
+  return undefined;
 }
 
 /** Returns all headers of the message as the progress log stores them, if they have changed since the last call. */

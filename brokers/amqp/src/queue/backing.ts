@@ -79,7 +79,10 @@ export interface Backing {
   returned(item: Item): void;
   finished(item: Item): void;
   deadLetter(item: Item, reason: DeathReason): void;
-  /** Accounts for a change in a delivered item's weight. @returns false if there is no memory for it */
+  /**
+   * Accounts for a change in a delivered item's weight. A queue that is full still has a reserve for this, so that its
+   * consumers can go on settling. @returns false if that is used up too
+   */
   resize(item: Item, growth: number): boolean;
   /** Durably empties the ready lists. @returns the number of messages removed */
   purge(): Promise<number>;

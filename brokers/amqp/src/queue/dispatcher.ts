@@ -60,7 +60,6 @@ export class QueueDispatcher {
    * overflow that dead-letters other messages.
    */
   #isBeingDeleted = false;
-  #hasDroppedHeaders = false;
   #isLeaving = false;
   #isStopped = false;
 
@@ -336,9 +335,14 @@ export class QueueDispatcher {
   readonly #settle = (item: Item, outcome: Outcome, details?: OutcomeDetails): void => {
     if (this.#isStopped) return;
     const { backing } = this;
+    const refusal = details?.headers && addHeaders(item, details.headers, backing);
+    if (refusal !== undefined) {
+      this.#settle(item, 'requeue', { isReleased: true });
+      details?.refused?.(refusal);
+      return;
+    }
     this.#unacked--;
     this.#schedule();
-    if (details?.headers !== undefined && !addHeaders(item, details.headers, backing)) this.#warnOfDroppedHeaders();
     if (outcome === 'ack') backing.counters.acknowledged++;
     if (outcome === 'ack') backing.finished(item);
     else if (outcome === 'reject') backing.deadLetter(item, 'rejected');
@@ -353,15 +357,6 @@ export class QueueDispatcher {
       backing.readyLists[item.listIndex]?.requeue(item);
     }
   };
-
-  #warnOfDroppedHeaders(): void {
-    if (this.#hasDroppedHeaders) return;
-    this.#hasDroppedHeaders = true;
-    this.#shared.logger.warn(
-      { queue: this.#spec.identity.name },
-      'the annotations of a modified outcome were dropped, because the message or the queue has no room for them',
-    );
-  }
 
   /** Milliseconds until `x-expires` deletes the queue. */
   #msUntilQueueExpiry(): number {

@@ -28,6 +28,8 @@ const MAX_UNFINISHED = 100_000;
 const MAX_FRACTION_OF_NODE = 1 / 4;
 /** Each queue may use this much even above the node's limit, so that no queue is stalled by the others. */
 const MIN_QUEUE_WEIGHT = 256 * 1024;
+/** The headers that consumers add may exceed the node's limit by this fraction. */
+const RESERVE_FOR_HEADERS = 1 / 4;
 /** A message that stays unfinished for this long is copied out of the shared read buffer. */
 const COPY_AFTER_MS = 1000;
 /** Read-ahead is discarded when no message has left the queue for this long. */
@@ -104,14 +106,16 @@ export class LogBacking implements Backing {
 
   get isFull(): boolean {
     let count = 0;
+    for (const readyList of this.readyLists) count += readyList.unfinished.size;
+    return count >= MAX_UNFINISHED || this.#hasReached(this.#shared.unfinished.limit);
+  }
+
+  /** Whether the queue has used its part of `limit`, which is the memory for all queues of the node. */
+  #hasReached(limit: number): boolean {
     let weight = 0;
-    for (const readyList of this.readyLists) {
-      count += readyList.unfinished.size;
-      weight += readyList.unfinishedWeight;
-    }
-    const { used, limit } = this.#shared.unfinished;
-    if (weight >= MIN_QUEUE_WEIGHT && used >= limit) return true;
-    return count >= MAX_UNFINISHED || weight >= MAX_FRACTION_OF_NODE * limit;
+    for (const readyList of this.readyLists) weight += readyList.unfinishedWeight;
+    if (weight >= MIN_QUEUE_WEIGHT && this.#shared.unfinished.used >= limit) return true;
+    return weight >= MAX_FRACTION_OF_NODE * limit;
   }
 
   get counters(): QueueCounters {
@@ -187,7 +191,8 @@ export class LogBacking implements Backing {
 
   resize(item: Item, growth: number): boolean {
     const readyList = this.readyLists[item.listIndex];
-    if (readyList === undefined || (growth > 0 && this.isFull)) return false;
+    const limit = (1 + RESERVE_FOR_HEADERS) * this.#shared.unfinished.limit;
+    if (readyList === undefined || (growth > 0 && this.#hasReached(limit))) return false;
     readyList.unfinishedWeight += growth;
     return true;
   }

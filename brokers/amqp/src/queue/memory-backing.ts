@@ -113,7 +113,7 @@ export class MemoryBacking implements Backing {
   returned(): void {}
 
   resize(_item: Item, growth: number): boolean {
-    if (growth > 0) return this.#reserve(growth);
+    if (growth > 0) return this.#take(growth);
     this.finished({ weight: -growth });
     return true;
   }
@@ -164,7 +164,11 @@ export class MemoryBacking implements Backing {
   #reserve(weight: number): boolean {
     const { queueMemory } = this.#shared;
     const freeBytes = queueMemory.limit - queueMemory.used - weight;
-    if (this.#weight > MAX_USED_TO_FREE_RATIO * freeBytes || !queueMemory.tryTake(weight)) return false;
+    return this.#weight <= MAX_USED_TO_FREE_RATIO * freeBytes && this.#take(weight);
+  }
+
+  #take(weight: number): boolean {
+    if (!this.#shared.queueMemory.tryTake(weight)) return false;
     this.#weight += weight;
     return true;
   }

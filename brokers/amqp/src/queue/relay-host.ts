@@ -176,9 +176,11 @@ class RelaySession {
       case 'enqueue':
         return queue.enqueue(toMessage(command.record, ''), this.#sink, command.id);
       case 'settle': {
-        const { delivery, outcome, details } = command;
+        const { delivery, outcome, details, consumer } = command;
         const headers = details?.headers && decodeTable(details.headers);
-        this.#held.get(delivery)?.settle(outcome, details && { ...details, headers });
+        const refused =
+          consumer === undefined ? undefined : (headersRefused: string) => this.#emit({ consumer, headersRefused });
+        this.#held.get(delivery)?.settle(outcome, details && { ...details, headers, refused });
         return void this.#held.delete(delivery);
       }
       case 'credit': {

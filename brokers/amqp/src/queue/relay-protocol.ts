@@ -38,6 +38,8 @@ export type RelayCommand =
       readonly outcome: 'ack' | 'requeue' | 'reject' | 'unsent';
       /** `headers` is an encoded field table. */
       readonly details?: { readonly isReleased: boolean; readonly headers: Uint8Array | undefined };
+      /** The consumer to tell if the headers are refused. */
+      readonly consumer?: number | undefined;
     }
   | { readonly type: 'renew' | 'end' };
 
@@ -51,6 +53,7 @@ export interface RelayedDelivery {
 
 export type RelayEvent =
   | { readonly id: number; readonly answer?: unknown; readonly refusal?: RelayError }
+  | { readonly consumer: number; readonly headersRefused: string }
   | ({ readonly consumer: number } & RelayedDelivery);
 
 /** Null if the session does not exist or the node does not serve the queue. */

@@ -3,7 +3,7 @@
 import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
-import type { Consumer, Delivery, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
+import type { Consumer, Delivery, OutcomeDetails, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
 import { toMessage, toRecord } from '../record/record.ts';
 import { encodeTable } from '../v091/codec/field-table.ts';
 import type { QueueServices } from './backing.ts';
@@ -34,6 +34,8 @@ interface LocalConsumer {
   readonly early: Fifo<RelayedDelivery>;
   delivered: number;
   limit: number;
+  /** From its latest outcome with headers. */
+  refused?: OutcomeDetails['refused'];
 }
 
 export class Relay implements QueueServer {
@@ -213,7 +215,8 @@ export class Relay implements QueueServer {
       return;
     }
     const local = this.#consumers.get(event.consumer);
-    if (local === undefined) this.#returnUnsent(event);
+    if ('headersRefused' in event) local?.refused?.(event.headersRefused);
+    else if (local === undefined) this.#returnUnsent(event);
     else {
       local.early.push(event);
       this.#deliver(event.consumer, local);
@@ -258,7 +261,9 @@ export class Relay implements QueueServer {
       isHeld = false;
       this.#unackedCount--;
       const details = given && { isReleased: given.isReleased, headers: given.headers && encodeTable(given.headers) };
-      this.#send({ type: 'settle', delivery, outcome, ...(details && { details }) });
+      const local = consumer !== undefined && given?.refused ? this.#consumers.get(consumer) : undefined;
+      if (local !== undefined) local.refused = given?.refused;
+      this.#send({ type: 'settle', delivery, outcome, ...(details && { details }), ...(local && { consumer }) });
       // send the credit in the same request, or a requeued message would go to a lower-priority consumer
       if (consumer !== undefined && outcome === 'requeue') this.#pump(consumer);
     };

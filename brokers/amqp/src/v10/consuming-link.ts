@@ -170,6 +170,11 @@ export class ConsumingLink implements Link, Consumer {
     this.#session.fail(this.handle, this, gone);
   }
 
+  readonly refuseAnnotations = (reason: string): void => {
+    const why = `the annotations of a modified outcome were refused, because ${reason}. The message was released unchanged`;
+    this.#session.fail(this.handle, this, new ConditionError('amqp:resource-limit-exceeded', why));
+  };
+
   inspect(): ConsumerDetails | undefined {
     if (this.#queueName === undefined || this.#subscription === undefined) return undefined;
     const { tag, exclusive, isPresettled: noAck } = this;

@@ -18,6 +18,8 @@ const MAX_ANNOTATIONS_WEIGHT = 1024 * 1024;
 interface SendingLink {
   readonly handle: number;
   readonly isPresettled: boolean;
+  /** Ends the link, because the annotations of a `modified` outcome cannot be kept. */
+  readonly refuseAnnotations: (reason: string) => void;
 }
 
 interface PendingTransfer {
@@ -57,7 +59,8 @@ export class OutgoingTransfers {
   }
 
   send(link: SendingLink, delivery: Delivery, payload: Uint8Array[], bytes: number): void {
-    const settle: PendingTransfer['settle'] = ({ action, details }) => delivery.settle(action, details);
+    const settle: PendingTransfer['settle'] = ({ action, details }) =>
+      delivery.settle(action, details?.headers ? { ...details, refused: link.refuseAnnotations } : details);
     this.#sending.push({ link, settle, payload, bytesLeft: bytes, id: undefined });
     this.#transport.delivered(bytes);
     this.flush();
@@ -81,7 +84,7 @@ export class OutgoingTransfers {
     const first = disposition.requiredUint(1);
     const last = disposition.uint(2) ?? first;
     const isSettled = disposition.flag(3);
-    let outcome = outcomeOf(disposition.fields(4));
+    const outcome = outcomeOf(disposition.fields(4));
     if (outcome === undefined && !isSettled) return;
     // a range may span four billion ids
     const span = (last - first) >>> 0;
@@ -90,11 +93,9 @@ export class OutgoingTransfers {
         ? Array.from({ length: span + 1 }, (_, i) => (first + i) >>> 0)
         : [...this.#unsettled.keys()].filter((id) => (id - first) >>> 0 <= span);
     if (outcome?.details && ids.length * tableSizeInMemory(outcome.details.headers) > MAX_ANNOTATIONS_WEIGHT) {
-      this.#transport.log.warn(
-        { deliveries: ids.length },
-        'the annotations of a modified outcome were too large and were dropped',
-      );
-      outcome = { ...outcome, details: { isReleased: outcome.details.isReleased } };
+      // ending a link releases its deliveries
+      for (const id of ids) this.#unsettled.get(id)?.link.refuseAnnotations('they exceed 1 MiB in one disposition');
+      return;
     }
     for (const id of ids) {
       const held = this.#unsettled.get(id);

@@ -113,3 +113,25 @@ test('in format 1, the headers are kept only in memory', async () => {
   expect(await storedCount(node)).toBe(0);
   expect(textOf(await q.get(), 'x-note')).toBe('first');
 });
+
+test.each([
+  ['in a topic', { maxUnacknowledgedBytes: 1 << 20 }, {}],
+  ['in memory', { maxQueueMemoryBytes: 1 << 20 }, { node: 1 }],
+])('a full queue %s takes headers from a reserve, and then refuses the outcome', async (_, config, identity) => {
+  const q = await (await openTestNode({ config })).declare('q', {}, identity);
+  await q.putAll(numbers(110).map((body) => body.padEnd(10_000)));
+  const count = await q.ready();
+  const { got: deliveries, cancel } = await q.consume();
+  await expect.poll(() => deliveries.length).toBeGreaterThan(20);
+  await cancel();
+  const refused = vi.fn();
+  const headers = fields({ 'x-note': '.'.repeat(60_000) });
+  deliveries[0].settle('requeue', { headers, refused });
+  expect(textOf(await q.get(), 'x-note')).toHaveLength(60_000);
+  expect(refused).not.toHaveBeenCalled();
+  for (const each of deliveries.slice(1, 10)) each.settle('requeue', { headers, refused });
+  refused.mockClear();
+  deliveries[10].settle('reject', { headers, refused });
+  expect(refused).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('no memory'));
+  expect(await q.ready()).toBe(count - deliveries.length + 10);
+});

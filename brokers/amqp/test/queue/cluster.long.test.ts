@@ -277,6 +277,19 @@ test('after a failover, a backlog is counted without reading it', async () => {
   expect(reads.bytes).toBeLessThan(500_000);
 });
 
+test('a consumer on another node is told when its headers are refused, and the message returns', async () => {
+  const { declare, move } = await start([1, 2, 3]);
+  const [, remote] = await declare('q');
+  await move('q', 1);
+  await remote.put('a');
+  const { got } = await remote.consume({ limit: 1 });
+  await expect.poll(() => got.length).toBe(1);
+  const reasons = [];
+  got[0].settle('reject', { headers: fields({ 'x-why': '.'.repeat(70_000) }), refused: (why) => reasons.push(why) });
+  await expect.poll(() => reasons).toEqual([expect.stringContaining('64 KiB')]);
+  expect(await remote.drain()).toEqual(['a']);
+});
+
 test('the headers that a consumer on another node has added survive a failover', async () => {
   const { all, declare, move } = await start([1, 2, 3]);
   const [, remote] = await declare('q');

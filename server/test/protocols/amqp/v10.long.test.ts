@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import amqp from 'amqplib';
 import rhea from 'rhea';
+import frames from 'rhea/lib/frames.js';
 import { expect, test } from 'vitest';
 import { ServerProcess } from '../../../../test/support/server-process.ts';
 import { inFolder, portOf, urlOf, withNode } from '../../support/node-fixture.ts';
@@ -291,7 +292,6 @@ test('the annotations of a modified outcome reach the next receiver and the dead
     const modify = (message_annotations, undeliverable_here = false) =>
       takeOne(connection, 'work', (delivery) => delivery.modified({ message_annotations, undeliverable_here }));
     await modify({ 'x-opt-try': 1, 'x-death': 'forged', CC: ['other'] });
-    await modify({ 'x-opt-too-large': 'a'.repeat(70_000) });
     const again = await modify({ 'x-opt-why': 'invalid' }, true);
     expect(again.message_annotations).toEqual({ ...kept, 'x-opt-try': 1, 'x-exchange': '', 'x-routing-key': 'work' });
     const deaths = [{ queue: 'work', reason: 'rejected', count: 1, 'routing-keys': ['work'] }];
@@ -302,6 +302,26 @@ test('the annotations of a modified outcome reach the next receiver and the dead
     });
     expect((await next(channel, 'dead')).properties.headers['x-opt-why']).toBe('invalid');
   }));
+
+test.each([
+  ['one message', 1, 70_000],
+  ['one disposition', 20, 60_000],
+])('annotations that are too large for %s end the link, and the messages return unchanged', (_, count, bytes) =>
+  withClients(async ({ connection }) => {
+    const bodies = Array.from({ length: count }, (_, at) => at);
+    await send(connection, 'work', ...bodies.map((body) => ({ body })));
+    const { link, first } = receive(connection, { source: 'work', autoaccept: false });
+    const message_annotations = { 'x-opt-why': 'a'.repeat(bytes) };
+    const state = rhea.message.modified({ message_annotations, undeliverable_here: true }).described();
+    const ids = (await first(count)).map(({ delivery }) => delivery.id);
+    link.session.output(frames.disposition({ role: true, first: ids[0], last: ids.at(-1), settled: true, state }));
+    expect(await refusalOf(link)).toBe('amqp:resource-limit-exceeded');
+    const again = await receive(connection, 'work').first(count);
+    expect(again.map(({ message }) => [message.body, message.message_annotations['x-opt-why']])).toEqual(
+      bodies.map((body) => [body, undefined]),
+    );
+  }),
+);
 
 test('a reply address is converted to the form that the other version publishes to', () =>
   withClients(async ({ connection, channel }) => {
