@@ -68,17 +68,16 @@ function readSecret(file: string, origin: Origin, path: string): string {
 
 /** `--set brokers.kafka.port=9093`. `topics.0.engine=hot` and `topics[0].engine=hot` address a list item. */
 export function applySet(draft: Draft, assignment: string): void {
-  // without the value, which may be a secret, also of a setting whose name is misspelled
-  const origin: Origin = { kind: 'flag', text: `--set ${assignment.replace(/[=:].*/s, '')}` };
-  const equals = assignment.indexOf('=');
-  const path = assignment.slice(0, Math.max(0, equals)).trim();
-  if (equals <= 0 || path === '')
+  // only the path is quoted: what follows may be a secret, also after a misspelled name or a wrong separator
+  const [start = '', path = '', equals] = /^\s*([^\s=:]*)\s*(=)?/.exec(assignment) ?? [];
+  const origin: Origin = { kind: 'flag', text: `--set ${path}` };
+  if (equals === undefined || path === '')
     throw overrideError(origin, '', 'it must look like path=value', 'For example: --set brokers.kafka.port=9093');
   const steps = path
     .replaceAll(/\[([0-9]+)\]/g, '.$1')
     .split('.')
     .map((step) => (/^[0-9]+$/.test(step) ? Number(step) : step));
-  assign(draft, steps, assignment.slice(equals + 1), origin);
+  assign(draft, steps, assignment.slice(start.length), origin);
 }
 
 type Parse = (text: string, origin: Origin, path: string) => Json;

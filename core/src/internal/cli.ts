@@ -11,6 +11,6 @@ export { isUnhealthy } from '../engine/health.ts';
 export { sleep } from '../runtime/async/sleep.ts';
 export { DAMAGE_CODES, describeError, errorToJson, messageWithHint, RobustError } from '../runtime/errors.ts';
 export { openFile } from '../runtime/fs/open-file.ts';
-export { didYouMean } from '../runtime/suggest.ts';
+export { didYouMean, suggest } from '../runtime/suggest.ts';
 export { systemClock } from '../runtime/system.ts';
 export { formatUnit, missingUnit, parseUnit } from '../runtime/units.ts';

@@ -1,8 +1,10 @@
 import { type ParseArgsOptionsConfig, parseArgs } from 'node:util';
-import { didYouMean, RobustError } from '@robustmq/core/internal/cli';
+import { didYouMean, RobustError, suggest } from '@robustmq/core/internal/cli';
 import { type Call, type Command, type Flag, Flags } from './command.ts';
 
 export const HELP: Flag = { short: 'h', help: 'Show help for this command' };
+
+type Token = NonNullable<ReturnType<typeof parseArgs>['tokens']>[number];
 
 export interface Parsed {
   readonly operands: readonly string[];
@@ -36,7 +38,7 @@ export function parseArguments(command: Command, words: readonly string[]): Pars
     const [written = ''] = word.split('=');
     const flag = Object.hasOwn(flags, name) ? flags[name] : undefined;
     // `-key` is a mistyped `--key`, and must not be read as `-k ey`
-    if (flag === undefined || written !== rawName) throw unknownFlag(command, written, Object.keys(flags));
+    if (flag === undefined || written !== rawName) throw unknownFlag(command, written, index, Object.keys(flags));
     const value = inlineValue ? word.slice(written.length + 1) : token.value;
     if (flag.value === undefined) {
       if (word !== written) throw usage(command, `--${name} takes no value`);
@@ -49,7 +51,7 @@ export function parseArguments(command: Command, words: readonly string[]): Pars
     given.set(name, [...(before ?? []), value]);
   }
   const help = given.delete('help');
-  if (!help) checkOperands(command, positionals);
+  if (!help) checkOperands(command, tokens);
   return { operands: positionals, flags: new Flags(given), help };
 }
 
@@ -58,6 +60,16 @@ export function usage(command: Command | undefined, message: string, hint?: stri
   return new RobustError('USAGE', message, {
     hint: hint === undefined ? more : `${hint.replace(/([^.?])$/, '$1.')} ${more}`,
   });
+}
+
+/**
+ * Whether a usage error may quote a word for which the command line has no place. Such a word may be a secret, as in
+ * `-pSECRET`, so it is quoted only if it is a misspelling of a known name. Any other is named by its position.
+ */
+export function mayQuote(word: string, known: Iterable<string>): boolean {
+  const meant = suggest(word, known);
+  // a longer word may be the name with a value attached
+  return meant !== undefined && word.length <= meant.length + 1;
 }
 
 /** @throws USAGE */
@@ -77,16 +89,27 @@ function optionsOf(flags: Command['flags']): ParseArgsOptionsConfig {
   );
 }
 
-function unknownFlag(command: Command, written: string, names: readonly string[]): RobustError {
+function unknownFlag(command: Command, written: string, index: number, names: readonly string[]): RobustError {
   const known = names.map((name) => `--${name}`);
-  return usage(command, `${command.name} has no flag ${written}`, didYouMean(written, known));
+  const what = mayQuote(written, known) ? `flag ${written}` : `such flag (${positionOf(command, index)})`;
+  return usage(command, `${command.name} has no ${what}`, didYouMean(written, known));
 }
 
-function checkOperands(command: Command, operands: readonly string[]): void {
+function checkOperands(command: Command, tokens: readonly Token[]): void {
+  const operands = tokens.filter(({ kind }) => kind === 'positional');
   const names = command.operands?.split(' ') ?? [];
   const min = names.filter((name) => !name.startsWith('[')).length;
-  const max = command.maxOperands ?? names.length;
   if (operands.length < min) throw usage(command, `${command.name} needs ${command.operands}`);
-  if (operands.length > max)
-    throw usage(command, `${command.name} got an unexpected argument ${JSON.stringify(operands[max])}`);
+  const extra = operands[command.maxOperands ?? names.length];
+  if (extra === undefined) return;
+  const before = tokens[tokens.indexOf(extra) - 1];
+  const flag = before?.kind === 'option' && [`--${before.name}`, command.flags[before.name]?.value ?? []].flat();
+  const where = `${positionOf(command, extra.index)}${flag ? `, after ${flag.join(' ')}` : ''}`;
+  const hint = `It takes ${command.operands ?? 'only flags'}`;
+  throw usage(command, `${command.name} got an unexpected argument (${where})`, hint);
+}
+
+/** Counts as a shell does, so the command's name is included. */
+function positionOf(command: Command, index: number): string {
+  return `argument ${command.name.split(' ').length + index + 1}`;
 }

@@ -5,7 +5,7 @@ import { type Command, EXIT, type Io } from './command.ts';
 import { allCommands, commandsMatching } from './commands.ts';
 import { commandHelp, overview, SHORT_OVERVIEW } from './help.ts';
 import { locatePages } from './manual.ts';
-import { findCommand, parseArguments, usage } from './parse.ts';
+import { findCommand, mayQuote, parseArguments, usage } from './parse.ts';
 
 /** Runs one command and returns its exit code. */
 export async function runCommand(words: readonly string[], io: Io): Promise<number> {
@@ -56,7 +56,8 @@ function unknownCommand(words: readonly string[], commands: readonly Command[], 
     group.length > 0
       ? group.map((command) => command.name)
       : commands.map((command) => command.name.split(' ')[0] ?? '');
-  throw usage(undefined, `unknown command ${JSON.stringify(given)}`, didYouMean(given, new Set(names)));
+  const what = mayQuote(given, names) ? JSON.stringify(given) : `(argument ${group.length > 0 ? 2 : 1})`;
+  throw usage(undefined, `unknown command ${what}`, didYouMean(given, new Set(names)));
 }
 
 function exitCode(error: unknown): number {

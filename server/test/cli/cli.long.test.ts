@@ -57,7 +57,7 @@ test.each([
   ['an unknown subcommand', ['topic', 'crate', 'x'], 2, /Did you mean topic create\?/],
   ['an unknown flag', ['status', '--jsno'], 2, /status has no flag --jsno\. Did you mean --json\?/],
   ['a missing argument', ['topic', 'create'], 2, /topic create needs TOPIC/],
-  ['an extra argument', ['status', 'x'], 2, /got an unexpected argument "x"/],
+  ['an extra argument', ['status', 'x'], 2, /got an unexpected argument \(argument 2\)\. It takes only flags/],
   ['a flag without its value', ['start', '--data'], 2, /--data needs a value: --data DIR/],
   ['a flag given twice', ['start', '--data', 'a', '--data=b'], 2, /--data is given twice/],
   ['a value for a flag that takes none', ['status', '--json=1'], 2, /--json takes no value/],

@@ -36,6 +36,10 @@ it('help is given even if the operands are wrong', () => {
   expect(parseArguments(COMMAND, ['a', 'b', '-h']).help).toBe(true);
 });
 
-it.each(['-key', '-json', '-help', '--k', '-5', '--constructor'])('%s is refused as it was typed', (word) => {
+it.each(['-key', '-json', '-help', '--keys'])('%s is refused as it was typed', (word) => {
   expect(() => parseArguments(COMMAND, [word, 'a'])).toThrow(`pub has no flag ${word}`);
+});
+
+it.each(['--k', '-5', '--constructor'])('%s resembles no flag, and is refused by its position', (word) => {
+  expect(() => parseArguments(COMMAND, ['a', word])).toThrow('pub has no such flag (argument 3)');
 });

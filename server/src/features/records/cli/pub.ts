@@ -65,7 +65,7 @@ function recordOf(command: Command, { flags }: Call): RecordJson {
   const headers = flags.all('header').map((text) => {
     const bytes = argumentBytes(command, '--header', text);
     const equals = bytes.indexOf('=');
-    if (equals <= 0) throw usage(command, `--header can't be ${JSON.stringify(text)}`, 'Use NAME=VALUE.');
+    if (equals <= 0) throw usage(command, '--header must be NAME=VALUE');
     return { key: bytes.toString('utf8', 0, equals), ...jsonOf('value', bytes.subarray(equals + 1)) };
   });
   return {
