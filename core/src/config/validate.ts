@@ -2,14 +2,12 @@ import { Ajv, type ErrorObject, type ValidateFunction } from 'ajv';
 import { errorMessage } from '../runtime/error-message.ts';
 import { RobustError } from '../runtime/errors.ts';
 import type { JsonSchema } from '../runtime/json-schema.ts';
-import { didYouMean, suggest } from '../runtime/suggest.ts';
-import { formatUnit, missingUnit, UNIT_EXAMPLES, type Unit } from '../runtime/units.ts';
 import { type Draft, dotted, isObject, type Json, type Path } from './draft.ts';
-import { schemaFailureCause } from './formats.ts';
-import type { ConfigCode, ConfigIssue } from './issue.ts';
+import type { ConfigIssue } from './issue.ts';
 import { pathFlaw } from './local-path.ts';
 import { narrowSchema } from './narrow-schema.ts';
 import { CORE_SCHEMA } from './schema.ts';
+import { describeSchemaError, pathOf } from './schema-errors.ts';
 import { isSecret, printableValue } from './secrets.ts';
 import { applyTypes } from './typed-values.ts';
 
@@ -62,7 +60,7 @@ export function validateData(data: Json, schema: JsonSchema): { readonly path: s
   applyTypes(schema, data, set, 'request');
   if (validate(data)) return [];
   return mostRelevant(validate.errors?.slice(0, MAX_REPORTED) ?? []).map((error) => {
-    const { path, message, hint } = describe(error);
+    const { path, message, hint } = describeSchemaError(error, error.data);
     return { path: dotted(path), message: hint === undefined ? message : `${message}. ${hint}` };
   });
 }
@@ -138,179 +136,11 @@ function mostRelevant(errors: readonly ErrorObject[]): ErrorObject[] {
 }
 
 function toIssue(draft: Draft, base: Path, error: ErrorObject): ConfigIssue {
-  const subject = [...base, ...parsePointer(error.instancePath)];
-  const { code, path, message, hint } = describe(error, printableValue(draft, subject), isSecret(draft, subject));
+  const subject = [...base, ...pathOf(error)];
+  const printable = isSecret(draft, subject) ? undefined : (printableValue(draft, subject) ?? error.data);
+  const { code, path, message, hint } = describeSchemaError(error, printable);
   const at = [...base, ...path];
   const origin =
     code === 'CONFIG_UNKNOWN_KEY' || error.keyword === 'propertyNames' ? draft.keyOrigin(at) : draft.origin(at);
   return { code, origin, path: dotted(at), message, ...(hint === undefined ? {} : { hint }) };
-}
-
-interface DescribedError {
-  readonly code: ConfigCode;
-  readonly path: Path;
-  readonly message: string;
-  readonly hint: string | undefined;
-}
-
-const TURN_ON_HINT = 'Write {} to turn it on with its defaults';
-const HOW_TO_WRITE: Readonly<Record<string, string>> = {
-  object: 'Write a space after each colon',
-  array: 'Put its items in [brackets]',
-};
-
-/** `printable` is the form of the value that is safe to quote. */
-function describe(error: ErrorObject, printable: unknown = error.data, isHidden = false): DescribedError {
-  const path = parsePointer(error.instancePath);
-  const schema: Record<string, unknown> = isObject(error.parentSchema) ? error.parentSchema : {};
-  const unit = schema.unit === 'ms' || schema.unit === 'bytes' ? schema.unit : undefined;
-  const params: Record<string, unknown> = error.params;
-  const given = isHidden || schema.secret === true ? 'the value' : show(printable);
-  switch (error.keyword) {
-    case 'additionalProperties': {
-      const key = String(params.additionalProperty);
-      const known = isObject(schema.properties) ? Object.keys(schema.properties) : [];
-      return {
-        code: 'CONFIG_UNKNOWN_KEY',
-        path: [...path, key],
-        message: 'there is no such setting',
-        hint: didYouMean(key, known),
-      };
-    }
-    case 'required': {
-      const key = String(params.missingProperty);
-      const other = isObject(error.data) ? suggest(key, Object.keys(error.data)) : undefined;
-      return {
-        code: 'CONFIG_MISSING',
-        path: [...path, key],
-        message: 'this setting is missing',
-        hint: other === undefined ? undefined : `Is ${other} a typo for it?`,
-      };
-    }
-    case 'type': {
-      // `retention` is a section that takes a duration too
-      const wanted = unit ?? (schema.allowNever === true ? 'ms' : undefined);
-      const missing = wanted && missingUnit(wanted, given.replaceAll('"', ''));
-      if (missing) return { code: 'CONFIG_TYPE', path, message: missing, hint: undefined };
-      const types = [params.type].flat();
-      // text in place of a map or a list may be `password:secret` or a secret item, so it is not quoted
-      const how = types.map((type) => HOW_TO_WRITE[String(type)]).find(Boolean);
-      if (how !== undefined && wanted === undefined && typeof error.data === 'string') {
-        const hint = [how, acceptedValues(schema)].filter(Boolean).join('. ');
-        return { code: 'CONFIG_TYPE', path, message: `text is not ${typeName(params.type)}`, hint };
-      }
-      return {
-        code: 'CONFIG_TYPE',
-        path,
-        message: `${given} is not ${unit === undefined ? typeName(params.type) : UNIT_EXAMPLES[unit]}`,
-        hint: error.data === true && types.includes('object') ? TURN_ON_HINT : acceptedValues(schema),
-      };
-    }
-    case 'enum': {
-      const allowed = Array.isArray(params.allowedValues)
-        ? params.allowedValues.filter((value) => value !== null).map(String)
-        : [];
-      return {
-        code: 'CONFIG_VALUE',
-        path,
-        message: `${given} is not one of ${allowed.join(', ')}`,
-        hint: typeof error.data === 'string' ? closeMatchHint(error.data, allowed) : undefined,
-      };
-    }
-    case 'localPath': {
-      const { message = '', hint } = pathFlaw(String(error.data)) ?? {};
-      const shownHint = hint?.replace(String(error.data), () => String(printable));
-      return { code: 'CONFIG_VALUE', path, message: `${given} ${message}`, hint: shownHint };
-    }
-    case 'minimum':
-    case 'exclusiveMinimum':
-      return describeOutOfRange(path, printable, 'must be at least', params.limit, unit);
-    case 'maximum':
-    case 'exclusiveMaximum':
-      return describeOutOfRange(path, printable, 'must be at most', params.limit, unit);
-    case 'propertyNames':
-      return {
-        code: 'CONFIG_VALUE',
-        path: [...path, String(params.propertyName)],
-        message: `the name ${show(params.propertyName)} is not allowed here`,
-        hint:
-          isObject(schema.propertyNames) && typeof schema.propertyNames.description === 'string'
-            ? schema.propertyNames.description
-            : undefined,
-      };
-    default: {
-      const isAboutText = error.keyword === 'pattern' || error.keyword === 'minLength';
-      const cause = isAboutText ? schemaFailureCause(schema.format, String(error.data)) : undefined;
-      return {
-        code: 'CONFIG_VALUE',
-        path,
-        message: `${given} ${cause?.message ?? error.message ?? 'is not allowed'}`,
-        hint: cause?.hint ?? (typeof schema.description === 'string' ? schema.description : undefined),
-      };
-    }
-  }
-}
-
-function closeMatchHint(given: string, allowed: readonly string[]): string | undefined {
-  const hint = didYouMean(given, allowed);
-  return hint?.startsWith('Did') ? hint : undefined;
-}
-
-function describeOutOfRange(
-  path: Path,
-  data: unknown,
-  words: string,
-  limit: unknown,
-  unit: Unit | undefined,
-): DescribedError {
-  const text = (value: unknown): string =>
-    unit !== undefined && typeof value === 'number' ? formatUnit(unit, value) : String(value);
-  return { code: 'CONFIG_VALUE', path, message: `is ${text(data)}, ${words} ${text(limit)}`, hint: undefined };
-}
-
-/**
- * ajv's pointers don't distinguish a list index from a numeric key. No map here has numeric keys, so digits are an
- * index.
- */
-function parsePointer(text: string): (string | number)[] {
-  return text
-    .split('/')
-    .slice(1)
-    .map((step) => step.replaceAll('~1', '/').replaceAll('~0', '~'))
-    .map((step) => (/^(0|[1-9][0-9]*)$/.test(step) ? Number(step) : step));
-}
-
-/** What a setting accepts, beyond the name of its type. */
-function acceptedValues(schema: Record<string, unknown>): string | undefined {
-  if (Array.isArray(schema.enum)) return `Write one of ${schema.enum.filter((one) => one !== null).join(', ')}`;
-  const names = isObject(schema.properties) ? Object.keys(schema.properties) : [];
-  const takesNever = schema.allowNever === true || (schema.unit !== undefined && schema.minimum === -1);
-  const hints = [
-    names.length > 0 && names.length <= 16 && `Its settings are ${names.join(', ')}`,
-    takesNever && 'For no limit, write never',
-    schema.type === 'string' && 'Write it as text in quotes',
-  ];
-  return hints.filter(Boolean).join('. ') || undefined;
-}
-
-/** A map or list is never quoted, because it may contain a secret. */
-function show(value: unknown): string {
-  if (Array.isArray(value)) return 'a list';
-  if (isObject(value)) return 'a map';
-  const text = JSON.stringify(value) ?? String(value);
-  return text.length > 60 ? `${text.slice(0, 57)}...` : text;
-}
-
-function typeName(type: unknown): string {
-  const names: Readonly<Record<string, string>> = {
-    integer: 'a whole number',
-    number: 'a number',
-    string: 'a string',
-    boolean: 'true or false',
-    object: 'a map of settings',
-    array: 'a list',
-    null: 'empty',
-  };
-  const types = Array.isArray(type) ? type : [type];
-  return types.map((name) => names[String(name)] ?? String(name)).join(' or ');
 }
