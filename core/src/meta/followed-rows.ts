@@ -139,10 +139,20 @@ export class FollowedRows<Row> {
   }
 
   /**
-   * Applies a row that this node has written or deleted, without waiting for the watch. Revisions older than the known
-   * one are ignored.
+   * Applies a row that this node has written or deleted, without waiting for the watch. A revision that the watch has
+   * passed is ignored: the watch has applied it, and may have applied a later deletion.
    */
   take(key: string, row: Row | undefined, revision: number): void {
+    if (revision > this.#revision) this.#apply(key, row, revision);
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    await this.#following;
+  }
+
+  /** Ignores a revision that is older than the row's. */
+  #apply(key: string, row: Row | undefined, revision: number): void {
     const known = this.#rows.get(key);
     const last = known?.revision ?? this.#tombstones.get(key) ?? 0;
     if (last > revision || (last === revision && row !== undefined)) return;
@@ -156,11 +166,6 @@ export class FollowedRows<Row> {
     if (this.#rows.delete(key)) took?.(key, undefined);
   }
 
-  async close(): Promise<void> {
-    this.#stop.abort();
-    await this.#following;
-  }
-
   async #list(): Promise<void> {
     const { meta, prefix, codec } = this.#options;
     const seen = new Set<string>();
@@ -170,10 +175,10 @@ export class FollowedRows<Row> {
       first = Math.min(first, page.revision);
       for (const { key, value, revision } of page.entries) {
         seen.add(key.slice(prefix.length));
-        this.take(key.slice(prefix.length), codec.decode(value, key), revision);
+        this.#apply(key.slice(prefix.length), codec.decode(value, key), revision);
       }
     }
-    for (const key of [...this.#rows.keys()]) if (!seen.has(key)) this.take(key, undefined, first);
+    for (const key of [...this.#rows.keys()]) if (!seen.has(key)) this.#apply(key, undefined, first);
     this.#caughtUp(first);
     this.#options.changed?.();
   }
@@ -188,7 +193,7 @@ export class FollowedRows<Row> {
         for await (const events of meta.watch({ prefix, from: this.#revision, signal })) {
           for (const event of events) {
             const row = event.type === 'put' ? codec.decode(event.value, event.key) : undefined;
-            this.take(event.key.slice(prefix.length), row, event.revision);
+            this.#apply(event.key.slice(prefix.length), row, event.revision);
             this.#caughtUp(Math.max(this.#revision, event.revision));
           }
           this.#options.changed?.();
