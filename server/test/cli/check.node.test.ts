@@ -60,3 +60,7 @@ test.each([
 ])('a public listener is accepted if it requires authentication or is marked insecure: %s', async (yaml) => {
   expect(await check(yaml)).toMatchObject({ code: 0 });
 });
+
+test('check says that it has not compared the configuration with stored data, and which command does', async () => {
+  expect((await check('{}')).text).toMatch(/is valid: .*\nNot checked: .*stored topics.*`robust-server start`/);
+});

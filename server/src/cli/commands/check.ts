@@ -4,10 +4,18 @@ import { raftDirOf } from '../../node/data-directory.ts';
 import { CONFIG_FLAGS, type Command, JSON_FLAG, printResult, printWarnings } from '../command.ts';
 import { configure, unusedFileWarnings } from '../configure.ts';
 
+/** A running node locks its data, Meta may be on other nodes, and opening a directory may write to it. */
+const NOT_CHECKED =
+  "Not checked: whether it fits the stored topics and the engines' data. `robust-server start` checks that, and stops if " +
+  'it does not. For the rules of a running cluster, `robust-server cluster rules --apply` does.\n';
+
 export const check: Command = {
   name: 'check',
   summary: 'Check a configuration and load its plug-ins, without starting anything',
   flags: { ...CONFIG_FLAGS, json: JSON_FLAG },
+  notes: [
+    'It does not read stored data, so `start` may still refuse a configuration that would put that data at risk.',
+  ],
   async run(call) {
     const config = await configure(call);
     const { configWarnings, refuseUnusable } = await import('../../node/config-issues.ts');
@@ -26,7 +34,7 @@ export const check: Command = {
     const summary =
       `The configuration is valid: ${engines.length} engine instances (${engines.map(({ name }) => name).join(', ')}), ` +
       `brokers ${brokers.map(({ name }) => name).join(', ') || 'none'}, ${config.policy.rules.length} topic rules.\n`;
-    return printResult(call, { ok: true, engines, brokers, warnings }, () => summary);
+    return printResult(call, { ok: true, engines, brokers, warnings }, () => summary + NOT_CHECKED);
   },
 };
 
