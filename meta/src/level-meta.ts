@@ -265,7 +265,7 @@ class LevelMetaStore implements LevelMeta {
   async #writeFailed(group: Group, cause: unknown): Promise<void> {
     this.#failure = this.#unavailable(cause, 'unknown');
     this.#unknownGroup = group;
-    this.#logger.error({ err: cause }, 'writing to the Meta database failed');
+    this.#logger.error({ stateOf: 'meta-database', err: cause }, 'writing to the Meta database failed');
     this.#reopening = this.#reopen();
     if (await this.#reopening) return;
     for (const { reject } of group.waiting) reject(this.#failure);
@@ -298,7 +298,7 @@ class LevelMetaStore implements LevelMeta {
     const cause = this.#failure?.cause;
     this.#unknownGroup = undefined;
     this.#failure = undefined;
-    this.#logger.info({ recovered: true }, 'the Meta database takes writes again');
+    this.#logger.info({ stateOf: 'meta-database' }, 'the Meta database takes writes again');
     if (unknown === undefined) return true;
     // if the callers were already told that the outcome is unknown, this only notifies the watchers
     if (revision === unknown.outcome.commits.at(-1)?.revision) this.#respond(unknown);

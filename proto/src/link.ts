@@ -318,7 +318,8 @@ export class Link {
     this.#creditBytes = hello.credit ?? MAX_MESSAGE_BYTES;
     this.#credit = new Credit(this.#creditBytes);
     this.#backoff.reset();
-    if (this.#lastError !== undefined) logger.info({ node: to, recovered: true }, 'another node is reached again');
+    if (this.#lastError !== undefined)
+      logger.info({ stateOf: `node/${to}`, node: to }, 'another node is reached again');
     this.#lastError = undefined;
     this.#sendWaiting();
   }
@@ -342,7 +343,7 @@ export class Link {
     this.#credit = undefined;
     this.#backoffUntil = clock.monotonic() + this.#backoff.next() * (0.5 + random.next() / 2);
     if (this.#lastError === undefined && !this.#isClosed)
-      logger.warn({ node: to, why: why.message }, 'another node cannot be reached');
+      logger.warn({ stateOf: `node/${to}`, node: to, why: why.message }, 'another node cannot be reached');
     this.#lastError = why;
     this.#failAll(why);
   }

@@ -383,7 +383,9 @@ export class TableWriter {
     if (stored === undefined) return;
     const { problem } = this;
     await rows.write({ ...stored.row, problem }, stored.revision);
-    if (problem === undefined) logger.info({ topic: stored.row.topic, recovered: true }, 'the table has recovered');
-    else logger.warn({ topic: stored.row.topic, problem }, 'the table cannot be updated; retrying');
+    const { topic } = stored.row;
+    const stateOf = `table/${topic}`;
+    if (problem === undefined) logger.info({ stateOf, topic }, 'the table has recovered');
+    else logger.warn({ stateOf, topic, problem }, 'the table cannot be updated; retrying');
   }
 }

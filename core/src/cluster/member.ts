@@ -300,8 +300,9 @@ export class Member {
       if (!result.ok) continue;
       this.#session = next.session;
       if (impairment !== this.#row?.impaired) {
-        if (impairment === undefined) logger.info({ recovered: true }, 'this node can serve again');
-        else logger.warn({ impairment }, 'this node is impaired: other nodes take its shards over');
+        if (impairment === undefined) logger.info({ stateOf: 'impairment' }, 'this node can serve again');
+        else
+          logger.warn({ stateOf: 'impairment', impairment }, 'this node is impaired: other nodes take its shards over');
       }
       if (next.failures !== this.#row?.failures || this.#row?.impaired !== undefined)
         this.#failedAt = clock.monotonic();

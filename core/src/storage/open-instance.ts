@@ -63,7 +63,8 @@ export async function openInstance(
   const known = await nameInMeta(meta, { instance, node, placement: definition.capabilities.placement });
   await refuseOtherEngine(meta, known, definition.name);
   const health = new EngineHealthTracker(clock, (report) => {
-    logger[report.status === 'ok' ? 'info' : 'warn']({ engine: instance, ...report }, 'engine health');
+    const fields = { stateOf: `engine/${instance}`, engine: instance, ...report };
+    logger[report.status === 'ok' ? 'info' : 'warn'](fields, 'engine health');
   });
   let isUnused: boolean | undefined;
   const ctx: EngineContext & UsageContext = {

@@ -14,6 +14,9 @@ import { DISK, toJson } from './peer-calls.ts';
 import { NoResponseError, requestJoin } from './request-join.ts';
 
 const ROUND_MS = 300;
+/** The reason for waiting is logged when it changes, and repeated at this interval. */
+const REMINDER_MS = 60_000;
+const LOG_FIELDS = { stateOf: 'discovery' };
 
 export interface Discovery {
   readonly token: string;
@@ -52,7 +55,7 @@ class Search {
   readonly #links: NodeLinks;
   #tls: RaftMetaOptions['tls'];
   #detail = '';
-  #changes = 0;
+  #loggedAt = 0;
 
   constructor(self: Candidate, token: string, options: RaftMetaOptions) {
     const { tls, clock = systemClock, random = systemRandom } = options;
@@ -93,11 +96,16 @@ class Search {
       for (; ; await sleep({ clock, ...(signal && { signal }) }, ROUND_MS)) {
         const decision = await this.#round();
         await directory.refuseOtherDisk(this.#self.disk);
-        if (decision.kind === 'found') return undefined;
+        if (decision.kind === 'found') {
+          this.#reportEnd('this node founds the cluster');
+          return undefined;
+        }
         if (decision.kind === 'refuse') throw ownDataError(dirname(alone), decision.reason);
         if (decision.kind === 'wait') this.#report(decision.reason);
         const admission = decision.kind === 'join' ? await this.#join(decision.at) : undefined;
-        if (admission !== undefined) return admission;
+        if (admission === undefined) continue;
+        this.#reportEnd('the cluster has admitted this node');
+        return admission;
       }
     } finally {
       this.#detail = '';
@@ -139,12 +147,17 @@ class Search {
     }
   }
 
-  /** Each line has its own number, or the log would hold back a reason that returns, and summarize it too late. */
   #report(reason: string): void {
+    const { clock, logger } = this.#options;
     const detail = `waiting for the cluster: ${reason}`;
-    if (detail === this.#detail) return;
+    if (detail === this.#detail && clock.monotonic() - this.#loggedAt < REMINDER_MS) return;
     this.#detail = detail;
-    this.#options.logger.warn({ change: ++this.#changes }, detail);
+    this.#loggedAt = clock.monotonic();
+    logger.warn(LOG_FIELDS, detail);
+  }
+
+  #reportEnd(message: string): void {
+    if (this.#detail !== '') this.#options.logger.info(LOG_FIELDS, message);
   }
 }
 

@@ -5,6 +5,8 @@ export interface LogEntry {
   readonly level: string;
   readonly time: string;
   readonly msg: string;
+  /** The subject whose state the line reports, such as `node/3`. */
+  readonly stateOf?: unknown;
   readonly err?: {
     readonly code?: unknown;
     readonly message?: unknown;
@@ -33,7 +35,10 @@ const MAX_FAULTS = 2 * MAX_DETAILED;
 /** These errors concern a whole store, whichever shard or object meets them. */
 export const OUTAGE_CODES: RegExp = /^(STORE_\w+|META_UNAVAILABLE|DISK_FULL)$/;
 
-/** Writes a warning or an error once, and its repeats as summaries at doubling intervals. */
+/**
+ * Writes a warning or an error once, and its repeats as summaries at doubling intervals. A fault with a subject ends
+ * when its subject reports another state, so the last line about a subject is never a summary of an earlier state.
+ */
 export class LogRepeats {
   readonly #clock: Clock;
   readonly #write: (entry: LogEntry) => void;
@@ -47,21 +52,28 @@ export class LogRepeats {
 
   add(entry: LogEntry): void {
     const isFault = entry.level === 'warn' || entry.level === 'error';
-    if (!isFault) this.flush((fault) => isRecoveryFrom(fault, entry));
-    if (!isFault || this.#isNew(entry)) this.#write(entry);
+    if (isFault && !this.#isNew(entry)) return;
+    if (!isFault && entry.stateOf !== undefined) this.#end(this.#keyOf(entry));
+    this.#write(entry);
   }
 
-  flush(matches = (_last: LogEntry): boolean => true): void {
-    for (const [key, { last }] of this.#faults) if (matches(last)) this.#end(key);
+  flush(): void {
+    for (const key of this.#faults.keys()) this.#end(key);
+  }
+
+  /** A subject has one fault at a time. */
+  #keyOf(entry: LogEntry): string {
+    if (entry.stateOf !== undefined) return JSON.stringify({ stateOf: entry.stateOf });
+    const detailed = detailsOf(entry);
+    const isFull = this.#faults.size >= MAX_DETAILED && !this.#faults.has(detailed);
+    return isFull ? JSON.stringify([entry.level, entry.msg, entry.err?.code]) : detailed;
   }
 
   #isNew(entry: LogEntry): boolean {
-    const detailed = keyOf(entry);
-    const isFull = this.#faults.size >= MAX_DETAILED && !this.#faults.has(detailed);
-    const key = isFull ? JSON.stringify([entry.level, entry.msg, entry.err?.code]) : detailed;
+    const key = this.#keyOf(entry);
     const now = this.#clock.monotonic();
     const known = this.#faults.get(key);
-    if (known !== undefined && now - known.lastAt < QUIET_MS) {
+    if (known !== undefined && now - known.lastAt < QUIET_MS && !isOtherState(known.last, entry)) {
       Object.assign(known, { last: entry, lastAt: now, repeated: known.repeated + 1 });
       return false;
     }
@@ -99,15 +111,12 @@ export class LogRepeats {
   }
 }
 
-/** A line ends the faults with its message and engine, or, if it has `recovered`, those that have all its fields. */
-function isRecoveryFrom(fault: LogEntry, line: LogEntry): boolean {
-  if (line.recovered !== true) return fault.msg === line.msg && fault.engine === line.engine;
-  const { level: _level, time: _time, msg: _msg, recovered: _recovered, ...subject } = line;
-  return Object.entries(subject).every(([name, value]) => fault[name] === value);
+function isOtherState(last: LogEntry, entry: LogEntry): boolean {
+  return entry.stateOf !== undefined && detailsOf(last) !== detailsOf(entry);
 }
 
-/** Lines with the same key report the same fault. Numbers in an error's message are ignored. */
-function keyOf({ time: _time, err, ...fields }: LogEntry): string {
+/** Lines with the same details report the same fault. Numbers in an error's message are ignored. */
+function detailsOf({ time: _time, err, ...fields }: LogEntry): string {
   // a health report has its error as text, which starts with the code
   const isReport = err === undefined && typeof fields.detail === 'string';
   const message = String(isReport ? fields.detail : (err?.message ?? JSON.stringify(err)));

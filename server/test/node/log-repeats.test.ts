@@ -30,10 +30,14 @@ test('a lasting fault is logged once, then summarized at growing intervals of up
 test("an instance's health is logged once for each cause, whichever object met it", () => {
   const { lines, logger } = world();
   const report = (error) =>
-    logger.warn({ engine: 'cold', status: 'failed', detail: `${error.code}: ${error.message}` }, 'engine health');
+    logger.warn(
+      { stateOf: 'engine/cold', status: 'failed', detail: `${error.code}: ${error.message}` },
+      'engine health',
+    );
   for (const key of ['c/a', 'c/probe/b', 'c/c']) report(denied(key));
   report(new StorageError('STORE_UNAVAILABLE', 'PUT c/a: refused'));
-  expect(lines.map(({ detail }) => detail.split(':')[0])).toEqual(['STORE_DENIED', 'STORE_UNAVAILABLE']);
+  const causes = lines.map(({ detail, repeated = 0 }) => `${detail.split(':')[0]} ${repeated}`);
+  expect(causes).toEqual(['STORE_DENIED 0', 'STORE_DENIED 2', 'STORE_UNAVAILABLE 0']);
 });
 
 test('another cause, instance or damaged segment is logged at once', () => {
@@ -48,7 +52,8 @@ test('another cause, instance or damaged segment is logged at once', () => {
 
 test('a fault that returns after a recovery or a quiet time is logged at once', async () => {
   const { clock, lines, logger } = world();
-  for (const status of ['failed', 'ok', 'failed']) logger[status === 'ok' ? 'info' : 'warn']({ status }, 'health');
+  for (const status of ['failed', 'ok', 'failed'])
+    logger[status === 'ok' ? 'info' : 'warn']({ stateOf: 'engine/cold', status }, 'health');
   expect(lines.map(({ status }) => status)).toEqual(['failed', 'ok', 'failed']);
   for (let minute = 0; minute < 70; minute++) await clock.advance(MINUTE).then(() => logger.warn({}, 'down'));
   await clock.advance(10 * MINUTE);
@@ -98,13 +103,37 @@ test('the level debug shows every line with its stack trace', () => {
 
 test('a recovery ends the faults of its subject, so no summary follows it and the next outage is logged', async () => {
   const { clock, lines, logger } = world();
-  const fail = (node) => logger.warn({ node, why: 'closed' }, 'unreachable');
+  const fail = (node) => logger.warn({ stateOf: `node/${node}`, node, why: 'closed' }, 'unreachable');
   for (const node of [2, 2, 3, 3]) fail(node);
-  logger.info({ node: 3, recovered: true }, 'reached');
+  logger.info({ stateOf: 'node/3', node: 3 }, 'reached');
   await clock.advance(2 * MINUTE);
   for (const node of [2, 3]) fail(node);
 
   const of = (id) => lines.filter(({ node }) => node === id).map(({ msg, repeated = 0 }) => `${msg} ${repeated}`);
   expect(of(3)).toEqual(['unreachable 0', 'unreachable 1', 'reached 0', 'unreachable 0']);
   expect(of(2)).toEqual(['unreachable 0', 'unreachable 1']);
+});
+
+test('the last line about a subject is its state, also when an earlier state returns', async () => {
+  const { clock, lines, logger } = world();
+  for (const state of ['a', 'a', 'b', 'b', 'a']) logger.warn({ stateOf: 'discovery' }, state);
+  await clock.advance(10 * MINUTE);
+  expect(lines.map(({ msg, repeated = 0 }) => `${msg} ${repeated}`)).toEqual(['a 0', 'a 1', 'b 0', 'b 1', 'a 0']);
+});
+
+test('a recovery leaves the faults of other subjects, and those without one, as they are', () => {
+  const { lines, logger } = world();
+  for (const _ of [1, 2]) {
+    logger.warn({}, 'full');
+    logger.warn({ stateOf: 'isolation' }, 'isolated');
+    logger.info({ stateOf: 'access.hook' }, 'full');
+  }
+  expect(lines.filter(({ level }) => level === 'warn').map(({ msg }) => msg)).toEqual(['full', 'isolated']);
+});
+
+test('beyond 1,000 faults, each subject still reports its own state', () => {
+  const { lines, logger } = world();
+  for (let queue = 0; queue < 1000; queue++) logger.warn({ queue }, 'failed');
+  for (const node of [2, 3]) logger.warn({ stateOf: `node/${node}` }, 'unreachable');
+  expect(lines.slice(1000).map(({ stateOf }) => stateOf)).toEqual(['node/2', 'node/3']);
 });

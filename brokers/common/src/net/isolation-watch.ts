@@ -21,10 +21,13 @@ export function watchIsolation(
     if (isIsolated === wasIsolated) return;
     wasIsolated = isIsolated;
     if (!isIsolated) {
-      logger.info({ recovered: true }, 'this node is no longer isolated, and accepts clients again');
+      logger.info({ stateOf: 'isolation' }, 'this node is no longer isolated, and accepts clients again');
       return;
     }
-    logger.warn({}, 'this node is isolated from its cluster: disconnecting clients so that they use other nodes');
+    logger.warn(
+      { stateOf: 'isolation' },
+      'this node is isolated from its cluster: disconnecting clients so that they use other nodes',
+    );
     onIsolated();
   };
   timer = clock.timer(CHECK_INTERVAL_MS, check);

@@ -140,15 +140,17 @@ export class Source {
   async #loadView(): Promise<SourceView> {
     const { logger, signal } = this.#context;
     const source = this.config.name;
+    const stateOf = `source/${source}`;
     this.#nextView = undefined;
     try {
       this.#view = new SourceView(await this.client.metadata(null));
-      if (this.#error !== undefined) logger.info({ source, recovered: true }, 'a source can be reached again');
+      if (this.#error !== undefined) logger.info({ stateOf, source }, 'a source can be reached again');
       this.#error = undefined;
       return this.#view;
     } catch (error) {
       const why = reasonOf(error);
-      if (this.#error === undefined && !signal.aborted) logger.warn({ source, why }, 'a source cannot be reached');
+      if (this.#error === undefined && !signal.aborted)
+        logger.warn({ stateOf, source, why }, 'a source cannot be reached');
       this.#error = why;
       throw error;
     }

@@ -301,8 +301,9 @@ export class RunningBridge {
       this.isStalled = !this.isStalled;
       if (this.isConnected) this.since = ctx.clock.wall();
       const direction = progress.out.isStalled ? 'out' : 'in';
-      if (this.isStalled) logger.warn({ direction, why: this.lastError?.message }, 'a bridge is stalled');
-      else logger.info({ recovered: true }, 'a bridge is no longer stalled');
+      const stateOf = `bridge/${this.#options.settings.name}`;
+      if (this.isStalled) logger.warn({ stateOf, direction, why: this.lastError?.message }, 'a bridge is stalled');
+      else logger.info({ stateOf }, 'a bridge is no longer stalled');
     }
   }
 

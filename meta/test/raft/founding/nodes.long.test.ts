@@ -24,9 +24,10 @@ function start(options) {
   return { ...started, opened };
 }
 
-it('a waiting node logs each new reason once, in lines that the log does not summarize later', async () => {
+it('a waiting node logs each new reason once, and then the end of its wait', async () => {
   const lines = [];
-  const logger = { ...silentLogger, warn: (fields, message) => lines.push(JSON.stringify([fields, message])) };
+  const log = (fields, message) => lines.push([fields, message]);
+  const logger = { ...silentLogger, warn: log, info: log };
   logger.child = () => logger;
   const { nodes, addrs } = await listed(3);
   const first = start({ ...nodes[0], logger });
@@ -36,9 +37,11 @@ it('a waiting node logs each new reason once, in lines that the log does not sum
   await expect.poll(second.detail).toMatch(`${addrs[2]} refuses connections`);
   await Promise.all([first, second, start(nodes[2])].map(({ opened }) => opened));
 
-  const waiting = lines.filter((line) => line.includes('waiting for the cluster'));
-  expect(waiting.map((line) => JSON.parse(line)[0].change)).toEqual(waiting.map((_, at) => at + 1));
+  const states = lines.filter(([{ stateOf }]) => stateOf === 'discovery');
+  const [last, ...waiting] = states.map(([, message]) => message).reverse();
+  expect(last).toBe('this node founds the cluster');
   expect(waiting.length).toBeGreaterThan(1);
+  expect(waiting.filter((line, at) => line === waiting[at + 1])).toEqual([]);
 });
 
 it('nodes with TLS form one cluster, admit unlisted nodes, and find each other at new addresses', async () => {

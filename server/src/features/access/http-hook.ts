@@ -89,13 +89,16 @@ export class HttpHook implements ExternalAuthenticator {
     const timer = clock.timer(timeoutMs, () => timeout.abort(new Error(`no response in ${timeoutMs} ms`)));
     try {
       const answer = await post(this.#settings.url, payload, user, timeout.signal);
-      if (this.#failure !== undefined) logger.info({ recovered: true }, 'access.hook is responding again');
+      if (this.#failure !== undefined) logger.info({ stateOf: 'access.hook' }, 'access.hook is responding again');
       this.#failure = undefined;
       return answer;
     } catch (error) {
       const why = whyFailed(error);
       if (why !== this.#failure?.why)
-        logger.warn({ why }, "access.hook is unavailable: only the cluster's admins can log in with a password");
+        logger.warn(
+          { stateOf: 'access.hook', why },
+          "access.hook is unavailable: only the cluster's admins can log in with a password",
+        );
       this.#failure = { why, at: clock.monotonic() };
       return 'failed';
     } finally {
