@@ -91,6 +91,7 @@ const NOT_REGISTRIES = [
   'time-zone.ts zones',
   'topic-configs.ts timestampRules',
   // state of the process, whatever nodes run in it
+  'built-in-reader.ts readsByPrototype',
   'built-in-writer.ts originalsByPrototype',
   'directory-lock.ts heldLocks',
   'in-processes.ts runningChildren',

@@ -4,6 +4,7 @@
  * They are therefore used only on an object of exactly the registered class, while it has the original method.
  */
 import { isProxy } from 'node:util/types';
+import { type Allocate, registerBuiltInReader } from './built-in-reader.ts';
 import type { SegmentRead, SegmentWriter } from './segment.ts';
 
 /** Gets exactly one of the two calls. */
@@ -11,9 +12,6 @@ export interface WriteListener {
   written(next: number): void;
   failed(error: unknown): void;
 }
-
-/** Returns memory of this size for a read to fill. */
-export type Allocate = (bytes: number) => Uint8Array;
 
 export interface BuiltInWriter extends SegmentWriter {
   /** Like `append`. An engine may call the listener at any time, even before this returns. */
@@ -28,6 +26,7 @@ const originalsByPrototype = new WeakMap<object, OriginalMethods>();
 
 export function registerBuiltIn({ prototype }: { readonly prototype: BuiltInWriter }): void {
   originalsByPrototype.set(prototype, { append: prototype.append, read: prototype.read });
+  registerBuiltInReader({ prototype });
 }
 
 /** Undefined for a third party's writer, and for any wrapper or subclass. Call it once for each writer. */

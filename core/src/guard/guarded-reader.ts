@@ -1,3 +1,4 @@
+import { type Allocate, readSegment, registerBuiltInReader } from '../engine/built-in-reader.ts';
 import {
   MAX_STATE_BYTES,
   type SegmentOffsets,
@@ -12,6 +13,10 @@ import { type ReadVerdict, verifyRead } from './verify-read.ts';
 
 /** Guards the read methods of a segment reader or writer: validates arguments and checks every result. */
 export class GuardedReader implements SegmentReader {
+  static {
+    registerBuiltInReader(GuardedReader);
+  }
+
   readonly #inner: SegmentReader;
   readonly #context: GuardContext;
   readonly #id: string;
@@ -58,6 +63,7 @@ export class GuardedReader implements SegmentReader {
   async read(
     from: number,
     options: { readonly maxBytes: number; readonly signal?: AbortSignal },
+    allocate?: Allocate,
   ): Promise<SegmentRead> {
     checkOffset(from, 'from');
     checkCount(options.maxBytes, 'maxBytes', Number.MAX_SAFE_INTEGER);
@@ -69,7 +75,7 @@ export class GuardedReader implements SegmentReader {
         { where: `segment ${this.#id}`, offsets: { start: base, end: committed } },
       );
     if (options.signal?.aborted === true) throw aborted(this.#id);
-    const read = await this.#callAsync('read', () => this.#inner.read(from, options));
+    const read = await this.#callAsync('read', () => readSegment(this.#inner, from, options, allocate));
     const verified = this.#verify(from, committed, read);
     this.#context.readBytes.value += verified.bytes.length;
     return verified;

@@ -1,7 +1,7 @@
 /** What the built-in engines use beyond the engine contract, and the guard around them. Not public API. */
 
+export { type Allocate, readSegment, registerBuiltInReader } from '../engine/built-in-reader.ts';
 export {
-  type Allocate,
   type BuiltInWriter,
   hasOwnRead,
   type OriginalMethods,

@@ -21,7 +21,7 @@ export {
 export { ShardWatch, WatchEntry } from '../shard/read/shard-watch.ts';
 export { type Claim, type Question, type ReaderKind, readerOwed } from '../shard/readers/claims.ts';
 export { Readers } from '../shard/readers/readers.ts';
-export { readRecent, submit } from '../shard/shortcuts.ts';
+export { readInto, readRecent, submit } from '../shard/shortcuts.ts';
 export { isVisibleToReaders } from '../shard/state/committed-records.ts';
 export { maxRunLength, mergeWindowsAt } from '../shard/upkeep/grouping.ts';
 export type { DescribedSegment } from '../shard/upkeep/waits.ts';

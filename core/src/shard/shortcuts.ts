@@ -1,10 +1,10 @@
 /**
- * Appends and reads without promises, for brokers that handle many shards in one request. They accept any `Shard`: one
- * that a program has implemented or wrapped gets its own methods called.
+ * Appends and reads without promises or new buffers, for brokers that handle many shards in one request. They accept
+ * any `Shard`: one that a program has implemented or wrapped gets its own methods called.
  */
 
-import type { Allocate } from '../engine/built-in-writer.ts';
-import type { Isolation, Shard } from '../shard.ts';
+import type { Allocate } from '../engine/built-in-reader.ts';
+import type { Isolation, ReadOptions, Shard, ShardRead } from '../shard.ts';
 import { type RecentRead, readRecentOf } from './read/reading.ts';
 import { LogShard } from './shard.ts';
 import type { AppendListener } from './write/append-listener.ts';
@@ -33,6 +33,19 @@ export function readRecent(
 ): RecentRead | undefined {
   if (!LogShard.isUnwrapped(shard) || !shard.isLocal) return undefined;
   return readRecentOf(shard.log, from, maxBytes, isolation, allocate);
+}
+
+/**
+ * Like `shard.read`, but a chunk may be in memory from `allocate`. No program has seen such a chunk, and nothing else
+ * refers to its memory. Memory that is not in the result must not be reused, since a read may still be filling it.
+ */
+export function readInto(
+  shard: Shard,
+  from: number,
+  options: ReadOptions,
+  allocate: Allocate | undefined,
+): Promise<ShardRead> {
+  return LogShard.isUnwrapped(shard) ? shard.read(from, options, allocate) : shard.read(from, options);
 }
 
 function forward(append: ReturnType<Shard['append']>, listener: AppendListener): void {

@@ -1,4 +1,5 @@
 import { isStorageError, type SegmentRead, StorageError } from '@robustmq/core';
+import type { Allocate } from '@robustmq/core/internal/engine';
 import type { Members } from './members.ts';
 import { isAmong } from './placement.ts';
 import { splitBatches } from './replica/batches.ts';
@@ -49,10 +50,15 @@ export async function callAnyReplica<T>(
  * Reads and validates batches, so that corruption is detected while another replica can still be tried.
  * @throws CORRUPT
  */
-export async function readChecked(replica: ReplicaPort, target: Target, options: ReadOptions): Promise<SegmentRead> {
+export async function readChecked(
+  replica: ReplicaPort,
+  target: Target,
+  options: ReadOptions,
+  allocate?: Allocate,
+): Promise<SegmentRead> {
   const where = `copy ${target.copy}`;
   try {
-    const read = await replica.read(target, options);
+    const read = await replica.read(target, options, allocate);
     splitBatches(read.bytes);
     if (read.next > options.at) return read;
     throw new StorageError(

@@ -7,6 +7,7 @@ import {
   type SegmentState,
   StorageError,
 } from '@robustmq/core';
+import { type Allocate, registerBuiltInReader } from '@robustmq/core/internal/engine';
 import { callAnyReplica, type ReplicaCall, readChecked } from './any-copy.ts';
 import type { Members } from './members.ts';
 import type { Disk, SegmentRow } from './rows.ts';
@@ -26,6 +27,10 @@ export interface ReaderOptions {
  * next replica on error.
  */
 export class JournalReader implements SegmentReader {
+  static {
+    registerBuiltInReader(JournalReader);
+  }
+
   readonly #options: ReaderOptions;
   #row: SegmentRow;
 
@@ -46,11 +51,12 @@ export class JournalReader implements SegmentReader {
   read(
     at: number,
     { maxBytes, signal }: { readonly maxBytes: number; readonly signal?: AbortSignal },
+    allocate?: Allocate,
   ): Promise<SegmentRead> {
     const { end: to } = this.#row;
     if (signal?.aborted === true) return Promise.reject(new StorageError('ABORTED', 'The read was aborted'));
     if (at >= to) return Promise.resolve({ bytes: new Uint8Array(0), next: to });
-    return this.#callWithReload((replica, target) => readChecked(replica, target, { at, to, maxBytes }));
+    return this.#callWithReload((replica, target) => readChecked(replica, target, { at, to, maxBytes }, allocate));
   }
 
   async offsetForTimestamp(timestamp: number): Promise<number | undefined> {

@@ -480,6 +480,19 @@ describe('an externally modified file', () => {
 });
 
 describe('recent data', () => {
+  test.each(SEEDS)('is returned up to the last whole batch that fits: seed %i', (seed) => {
+    const all = stored(seed);
+    const log = new SegmentLog('a', paths, {}, { base: BASE, end: BASE, bytes: 0, index: new SparseIndex(INTERVAL) });
+    for (const { bytes, next } of all) log.commit([bytes], next);
+    for (const [at, { base, position, bytes }] of all.entries())
+      for (const maxBytes of [bytes.length - 1, bytes.length, 10_000, 50_000, 250_000]) {
+        const fitting = all.slice(at).filter((one) => one.position + one.bytes.length <= position + maxBytes);
+        const read = log.readRecent(base, maxBytes, Buffer.allocUnsafe);
+        expect(read?.next).toBe(fitting.at(-1)?.next);
+        expect(Buffer.concat(fitting.map((one) => one.bytes)).equals(read?.bytes ?? Buffer.of())).toBe(true);
+      }
+  });
+
   test.each(SEEDS)('is what an ordinary read returns, and stays intact after write-back: seed %i', async (seed) => {
     const random = new SeededRandom(seed);
     const pick = (below) => Math.floor(random.next() * below);

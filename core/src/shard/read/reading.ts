@@ -9,7 +9,8 @@ import { nextOffset } from '../../batch/header.ts';
 import { RecordCursor } from '../../batch/records-cursor.ts';
 import { abortedIn } from '../../batch/transactions/aborted.ts';
 import { indexAtOrBelow, type SegmentRow } from '../../chain/chain.ts';
-import { type Allocate, hasOwnRead } from '../../engine/built-in-writer.ts';
+import { type Allocate, readSegment } from '../../engine/built-in-reader.ts';
+import { hasOwnRead } from '../../engine/built-in-writer.ts';
 import type { SegmentRead, SegmentReader } from '../../engine.ts';
 import { verifyRead } from '../../guard/verify-read.ts';
 import { Pace } from '../../runtime/async/pace.ts';
@@ -70,8 +71,13 @@ export function readRecentOf(
 }
 
 /** Like {@link readRecentOf}, for a caller that may keep the bytes, and relies on core to verify them. */
-export function readRecentVerified(log: LogView, from: number, options: ReadOptions): ShardRead | undefined {
-  const read = readRecentOf(log, from, options.maxBytes, options.isolation, Buffer.allocUnsafeSlow);
+export function readRecentVerified(
+  log: LogView,
+  from: number,
+  options: ReadOptions,
+  allocate: Allocate = Buffer.allocUnsafeSlow,
+): ShardRead | undefined {
+  const read = readRecentOf(log, from, options.maxBytes, options.isolation, allocate);
   const bytes = read?.chunks[0];
   if (read === undefined || bytes === undefined) return undefined;
   try {
@@ -87,6 +93,7 @@ export async function readChain(
   log: LogView,
   from: number,
   { maxBytes: wanted, signal, isolation }: Pick<ReadOptions, 'maxBytes' | 'signal' | 'isolation'>,
+  allocate?: Allocate,
 ): Promise<ShardRead> {
   checkBounds(log, from);
   const { maxReadBytes } = log.environment.coldReads;
@@ -106,10 +113,8 @@ export async function readChain(
     else if (isolation === 'stable' && mayLackMarkerAt(log, at)) break;
     let piece: SegmentRead;
     try {
-      piece = await readPiece(log, at, {
-        maxBytes: Math.max(1, maxBytes - bytes),
-        ...(signal === undefined ? {} : { signal }),
-      });
+      const options = { maxBytes: Math.max(1, maxBytes - bytes), ...(signal === undefined ? {} : { signal }) };
+      piece = await readPiece(log, at, options, allocate);
     } catch (error) {
       // return what was read; the next read starts at the failing offset and reports the error
       if (chunks.length > 0) break;
@@ -176,13 +181,14 @@ function segmentAt({ open, rows }: LogView, at: number): SegmentRow | undefined 
   return open !== undefined && at >= open.row.base ? open.row : rows[indexAtOrBelow(rows, at)];
 }
 
-async function readPiece(log: LogView, at: number, options: PieceOptions): Promise<SegmentRead> {
+async function readPiece(log: LogView, at: number, options: PieceOptions, allocate?: Allocate): Promise<SegmentRead> {
   for (let attempt = 1; ; attempt++) {
     const { open } = log;
     if (open !== undefined && at >= open.row.base) {
       try {
         log.environment.coldReads.noteHotWork(log.topic);
-        return truncateAt(await open.writer.read(at, { maxBytes: options.maxBytes }), at, log.committed);
+        const piece = await readSegment(open.writer, at, { maxBytes: options.maxBytes }, allocate);
+        return truncateAt(piece, at, log.committed);
       } catch (error) {
         if (isDamage(error) && log.open === open) log.environment.damaged(open.instance.name);
         if (attempt >= MAX_CHAIN_READS || log.open === open) throw error;
@@ -192,10 +198,10 @@ async function readPiece(log: LogView, at: number, options: PieceOptions): Promi
     const row = log.rows[indexAtOrBelow(log.rows, at)];
     if (row === undefined || row.end <= at) return { bytes: new Uint8Array(0), next: nextBase(log, at) };
     if (row.state === 'LOST') return { bytes: new Uint8Array(0), next: row.end };
-    const copy = await readLocalCopy(log, at, options);
+    const copy = await readLocalCopy(log, at, options, allocate);
     if (copy !== undefined) return copy;
     try {
-      return await readSealed(log, row, at, options);
+      return await readSealed(log, row, at, options, allocate);
     } catch (error) {
       const gone = isStorageError(error, 'SEGMENT_UNKNOWN', 'SEGMENT_LOST', 'CLOSED');
       if (!gone || attempt >= MAX_CHAIN_READS) {
@@ -233,20 +239,31 @@ function localCopyAt(log: LogView, at: number): SegmentRow | undefined {
 }
 
 /** Cold reads are throttled in favour of hot ones. */
-function readSealed(log: LogView, row: SegmentRow, at: number, options: PieceOptions): Promise<SegmentRead> {
+function readSealed(
+  log: LogView,
+  row: SegmentRow,
+  at: number,
+  options: PieceOptions,
+  allocate?: Allocate,
+): Promise<SegmentRead> {
   const { coldReads } = log.environment;
-  const read = () => useSegment(log, row, async (reader) => reader.read(at, options));
+  const read = () => useSegment(log, row, async (reader) => readSegment(reader, at, options, allocate));
   if (!isOnCurrentEngine(log, row)) return coldReads.run(options.maxBytes, options.signal, read, row.instance);
   coldReads.noteHotWork(log.topic);
   return read();
 }
 
 /** Reads from the local copy of a segment in a tier. Errors are ignored, since the tier has the same data. */
-async function readLocalCopy(log: LogView, at: number, options: PieceOptions): Promise<SegmentRead | undefined> {
+async function readLocalCopy(
+  log: LogView,
+  at: number,
+  options: PieceOptions,
+  allocate?: Allocate,
+): Promise<SegmentRead | undefined> {
   const copy = localCopyAt(log, at);
   if (copy === undefined) return undefined;
   try {
-    return await readSealed(log, copy, at, options);
+    return await readSealed(log, copy, at, options, allocate);
   } catch {
     return undefined;
   }

@@ -4,6 +4,7 @@
  * existed.
  */
 import type { SegmentId, SegmentRead } from '@robustmq/core';
+import type { Allocate } from '@robustmq/core/internal/engine';
 import type { Disk } from '../rows.ts';
 import type { Space } from '../space.ts';
 
@@ -103,8 +104,8 @@ export interface ReplicaPort {
   seal(target: Target, options: { readonly term: number; readonly end: number }): Promise<void>;
   /** Creates a complete copy of a segment that is sealed on another node. */
   fill(target: Target, options: FillOptions): Promise<FillResult>;
-  /** Reads whole batches below `to`, like `SegmentReader.read`. */
-  read(target: Target, options: ReadOptions): Promise<SegmentRead>;
+  /** Reads whole batches below `to`, like `SegmentReader.read`. Only this node's disk uses `allocate`. */
+  read(target: Target, options: ReadOptions, allocate?: Allocate): Promise<SegmentRead>;
   /**
    * Reads and verifies the whole copy of a sealed segment.
    * @throws CORRUPT, SEGMENT_LOST, SEGMENT_UNKNOWN if it is not intact

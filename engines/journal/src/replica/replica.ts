@@ -1,4 +1,5 @@
 import { type SegmentId, type SegmentRead, type SegmentReader, StorageError } from '@robustmq/core';
+import { type Allocate, readSegment } from '@robustmq/core/internal/engine';
 import { errorMessage, lruCache } from '@robustmq/core/internal/runtime';
 import type { CopyWriter, SegmentStore } from '@robustmq/engine-segment-store';
 import { copyMayUseReserve } from '../copy-name.ts';
@@ -214,10 +215,10 @@ export class Replica implements ReplicaPort {
     }
   }
 
-  async read(target: Target, { at, to, maxBytes }: ReadOptions): Promise<SegmentRead> {
+  async read(target: Target, { at, to, maxBytes }: ReadOptions, allocate?: Allocate): Promise<SegmentRead> {
     this.#checkStorageId(target);
     const reader = await this.#reader(target.copy);
-    return batchesBelow(await reader.read(at, { maxBytes }), to);
+    return batchesBelow(await readSegment(reader, at, { maxBytes }, allocate), to);
   }
 
   async size(target: Target): Promise<number> {

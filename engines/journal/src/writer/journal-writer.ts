@@ -18,6 +18,7 @@ import {
   hasOwnRead,
   type OriginalMethods,
   originalMethodsOf,
+  readSegment,
   registerBuiltIn,
   type WriteListener,
   WritePromise,
@@ -176,10 +177,14 @@ export class JournalWriter implements BuiltInWriter {
     return (this.#reader ?? this.#local).state();
   }
 
-  async read(at: number, options: { readonly maxBytes: number; readonly signal?: AbortSignal }): Promise<SegmentRead> {
+  async read(
+    at: number,
+    options: { readonly maxBytes: number; readonly signal?: AbortSignal },
+    allocate?: Allocate,
+  ): Promise<SegmentRead> {
     const { committed } = this.#ensemble;
     if (at >= committed) return { bytes: new Uint8Array(0), next: committed };
-    return batchesBelow(await (this.#reader ?? this.#local).read(at, options), committed);
+    return batchesBelow(await readSegment(this.#reader ?? this.#local, at, options, allocate), committed);
   }
 
   readRecent(from: number, maxBytes: number, allocate: Allocate): SegmentRead | undefined {

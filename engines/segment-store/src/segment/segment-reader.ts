@@ -5,10 +5,15 @@ import {
   type SegmentState,
   StorageError,
 } from '@robustmq/core';
+import { type Allocate, registerBuiltInReader } from '@robustmq/core/internal/engine';
 import type { SegmentLog } from './segment-log.ts';
 
 /** Reads a sealed segment or one that is still open. `offsets` reports `sealed: true` in both cases. */
 export class SealedReader implements SegmentReader {
+  static {
+    registerBuiltInReader(SealedReader);
+  }
+
   readonly #log: SegmentLog;
   readonly #state: () => Promise<SegmentState>;
 
@@ -26,9 +31,13 @@ export class SealedReader implements SegmentReader {
     return this.#state();
   }
 
-  read(from: number, options: { readonly maxBytes: number; readonly signal?: AbortSignal }): Promise<SegmentRead> {
+  read(
+    from: number,
+    options: { readonly maxBytes: number; readonly signal?: AbortSignal },
+    allocate?: Allocate,
+  ): Promise<SegmentRead> {
     if (options.signal?.aborted === true) return Promise.reject(abortedError(this.#log));
-    return this.#log.read(from, options.maxBytes);
+    return this.#log.read(from, options.maxBytes, allocate);
   }
 
   offsetForTimestamp(timestamp: number): Promise<number | undefined> {

@@ -90,7 +90,12 @@ export class SparseIndex {
    */
   boundOfStarts(position: number): number {
     if (this.#unloaded > 0) return position + 1;
-    return this.#lastPositionWhile((entry) => (this.#entries[entry * 3 + 1] ?? 0) <= position) + this.interval;
+    return this.startAtOrBefore(position) + this.interval;
+  }
+
+  /** The position of a batch that starts at or before `position`: the nearest one that has an entry in memory. */
+  startAtOrBefore(position: number): number {
+    return this.#lastPositionWhile((entry) => (this.#entries[entry * 3 + 1] ?? 0) <= position);
   }
 
   #lastPositionWhile(holds: (entry: number) => boolean): number {
