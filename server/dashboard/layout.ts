@@ -71,7 +71,7 @@ export function failure(error: Error | undefined): View {
 }
 
 export function whenLoaded<T extends object>({ data, error }: Loaded<T>, show: (data: T) => View): View {
-  const silent = data && 'silent' in data && note(`Incomplete: no response from node ${data.silent}.`, 'warn');
+  const silent = data && 'silent' in data && note(`Incomplete: data from node ${data.silent} is missing.`, 'warn');
   return [failure(error), silent, data ? show(data) : !error && note('Loading…')];
 }
 

@@ -61,8 +61,12 @@ export function visibleConnections(call: Call): ConnectionFilter {
   return call.mayAs('alter', { tag: 'monitoring' }) ? {} : { user: call.request.principal.name };
 }
 
-/** RabbitMQ's lists have no place for a warning, so a header names the nodes whose rows are missing. */
-export function withIncompleteNodes(response: HttpResponse, { incomplete }: Report): HttpResponse {
+/** RabbitMQ's lists have no place for a warning, so a header names the nodes whose rows or counts are missing. */
+export function withIncompleteNodes(
+  response: HttpResponse,
+  ...reports: readonly Pick<Report, 'incomplete'>[]
+): HttpResponse {
+  const incomplete = [...new Set(reports.flatMap((report) => report.incomplete))];
   if (incomplete.length === 0) return response;
   return { ...response, headers: { 'x-incomplete-nodes': incomplete.map(nodeNameOf).join(', ') } };
 }

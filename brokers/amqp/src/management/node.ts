@@ -1,6 +1,7 @@
 /** Cluster-wide endpoints: totals, nodes, feature flags. */
 
 import { settlesWithin } from '@robustmq/core/internal/runtime';
+import type { HeldCounts } from '../model/stored-queue.ts';
 import type { KnownQueue } from '../topology/catalog.ts';
 import { DELAYED_EXCHANGE } from '../topology/declarations.ts';
 import { ROUTINGS } from '../topology/entries.ts';
@@ -24,7 +25,8 @@ export const nodeEndpoints: readonly Endpoint[] = [
     const { ctx, reports } = call.managed;
     const report = await reports.collect({ kind: 'status', ...visibleConnections(call) }, call.pace);
     const queues = await visibleQueues(call);
-    const totals = await totalsOf(call, queues);
+    const held = await call.topology.store.heldElsewhere();
+    const totals = await totalsOf(call, queues, held);
     const overview = {
       product_name: 'RobustMQ',
       rabbitmq_version: RABBITMQ_VERSION,
@@ -51,7 +53,7 @@ export const nodeEndpoints: readonly Endpoint[] = [
         channels: sum(report.rows, 'channels'),
       },
     };
-    return withIncompleteNodes(ok(columnSelector(call)(overview)), report);
+    return withIncompleteNodes(ok(columnSelector(call)(overview)), report, held);
   }),
   endpoint('GET feature-flags', 'RabbitMQ feature flags that the node supports', async () =>
     ok(FEATURE_FLAGS.map((name) => ({ name, state: 'enabled', stability: 'stable', provided_by: 'rabbit' }))),
@@ -73,15 +75,15 @@ export const nodeEndpoints: readonly Endpoint[] = [
   ),
 ];
 
-async function totalsOf(call: Call, queues: readonly KnownQueue[]) {
-  const [inspectIdle, heldElsewhere] = await Promise.all([idleInspector(call), call.topology.store.heldElsewhere()]);
+async function totalsOf(call: Call, queues: readonly KnownQueue[], heldElsewhere: HeldCounts) {
+  const inspectIdle = await idleInspector(call);
   const totals = { ready: 0, unacknowledged: 0, held: 0, consumers: 0, stats: {} };
   const add = ({ identity }: KnownQueue, { counts, stats = {} }: Inspection): void => {
     addStats(totals.stats, stats);
     if (counts === undefined) return;
     totals.ready += counts.messages;
     totals.unacknowledged += counts.unacknowledged;
-    totals.held += (counts.held?.count ?? 0) + heldElsewhere(identity);
+    totals.held += (counts.held?.count ?? 0) + heldElsewhere.of(identity);
     totals.consumers += counts.consumers;
   };
   const busy: KnownQueue[] = [];

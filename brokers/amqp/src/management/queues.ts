@@ -4,6 +4,7 @@ import type { KnownQueue } from '../topology/catalog.ts';
 import { textOf } from '../topology/fields.ts';
 import { isReplyQueue } from '../topology/reply-names.ts';
 import { type Call, createdOrNoContent, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
+import { withIncompleteNodes } from './connections.ts';
 import { type Json, parseObject, parseQueue, tableToJson } from './json.ts';
 import { columnSelector, listing, visibleIn } from './listing.ts';
 import { RATE_WINDOW_MS, type Stats, statsToJson } from './message-stats.ts';
@@ -21,9 +22,7 @@ export interface Inspection {
 export const queueEndpoints: readonly Endpoint[] = [
   endpoint('GET queues', 'Queues with their counts', listQueues),
   endpoint('GET queues/{vhost}', 'Queues of a virtual host', listQueues),
-  endpoint('GET queues/{vhost}/{name}', 'One queue', async (call) =>
-    ok(columnSelector(call)(await queueToJson(call, queueOf(call)))),
-  ),
+  endpoint('GET queues/{vhost}/{name}', 'One queue', showQueue),
   endpoint('PUT queues/{vhost}/{name}', 'Declares a queue', async (call) => {
     const declared = parseQueue(call.param('name'), parseObject(call.request.body));
     const isNew = !call.host.queues.has(declared.name);
@@ -80,7 +79,7 @@ function needsStats({ request }: Call): boolean {
 }
 
 async function heldIn(call: Call, { identity }: KnownQueue, counts: QueueCounts): Promise<number> {
-  return (counts.held?.count ?? 0) + (await call.topology.store.heldElsewhere())(identity);
+  return (counts.held?.count ?? 0) + (await call.topology.store.heldElsewhere()).of(identity);
 }
 
 async function queueToJson(call: Call, known: KnownQueue, inspection?: Inspection): Promise<Json> {
@@ -113,11 +112,17 @@ async function lengthsToJson(call: Call, known: KnownQueue, counts: QueueCounts)
   return { ...lengths, ...stats.lengthDetails(known, lengths, 1000 * Number(query.lengths_age ?? 0)) };
 }
 
+async function showQueue(call: Call): Promise<HttpResponse> {
+  const response = ok(columnSelector(call)(await queueToJson(call, queueOf(call))));
+  return withIncompleteNodes(response, await call.topology.store.heldElsewhere());
+}
+
 async function listQueues(call: Call): Promise<HttpResponse> {
   let inspectIdle: ReturnType<typeof idleInspector> | undefined;
   let shown = 0;
-  return listing(call, await visibleQueues(call), async (known) => {
+  const response = await listing(call, await visibleQueues(call), async (known) => {
     if (++shown > MAX_INSPECTED_SINGLY) inspectIdle ??= idleInspector(call);
     return await queueToJson(call, known, (await inspectIdle)?.(known));
   });
+  return withIncompleteNodes(response, await call.topology.store.heldElsewhere());
 }

@@ -56,8 +56,7 @@ export interface QueueStore {
   unroutable(vhost: string, exchange: string): void;
   /** Counts and logs a message that was refused before it reached its queue. */
   refused(queue: QueueIdentity): void;
-  /** Returns a function that gives the number of held messages that a queue's own counts leave out. */
-  heldElsewhere(): Promise<(queue: QueueIdentity) => number>;
+  heldElsewhere(): Promise<HeldCounts>;
   /** By queue id: the counts that need no read. Queues whose topics have grown within `idleMs` are left out. */
   idleCounts(idleMs: number): Promise<ReadonlyMap<string, QueueCounts>>;
   /** Creates the queue's storage. Idempotent. */
@@ -111,4 +110,11 @@ export interface TopologyCallbacks {
   overdue(): ReadonlyMap<string, number>;
   /** Called when an auto-delete queue has lost its last consumer, `x-expires` has passed, or the topic is deleted. */
   unused(queue: QueueIdentity): Promise<void>;
+}
+
+/** The held messages that a queue's own counts leave out. */
+export interface HeldCounts {
+  of(queue: QueueIdentity): number;
+  /** The nodes that did not answer, so that their held messages are not counted. */
+  readonly incomplete: readonly number[];
 }

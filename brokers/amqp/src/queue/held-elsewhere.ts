@@ -1,9 +1,9 @@
 import { otherNodeIds } from '@robustmq/broker-common/internal/net';
 import { valueService } from '@robustmq/broker-common/internal/state';
-import type { BrokerContext } from '@robustmq/core';
+import { type BrokerContext, isStorageError } from '@robustmq/core';
 import type { Service } from '@robustmq/core/internal/cluster';
 import { settlesWithin } from '@robustmq/core/internal/runtime';
-import type { QueueIdentity } from '../model/stored-queue.ts';
+import type { HeldCounts, QueueIdentity } from '../model/stored-queue.ts';
 import type { QueueServices } from './backing.ts';
 import { topicOfQueue } from './topics.ts';
 
@@ -24,6 +24,7 @@ export class HeldElsewhere {
   readonly #later: BrokerContext['later'];
   readonly #service: Service<null, Counts>;
   #counts = new Map<string, number>();
+  #incomplete: readonly number[] = [];
   #refreshed: Promise<unknown> | undefined;
   #refreshAt = Number.NEGATIVE_INFINITY;
 
@@ -39,29 +40,32 @@ export class HeldElsewhere {
   }
 
   async of(identity: QueueIdentity): Promise<number> {
-    return (await this.counter())(identity);
+    return (await this.counts()).of(identity);
   }
 
   /** Like {@link of}, for many queues. */
-  async counter(): Promise<(queue: QueueIdentity) => number> {
+  async counts(): Promise<HeldCounts> {
     const { clock, storage } = this.#shared;
     if (clock.monotonic() >= this.#refreshAt) this.#refreshed = settlesWithin(clock, WAIT_MS, this.#refresh());
     await this.#refreshed;
-    if (this.#counts.size === 0) return () => 0;
-    return (queue) =>
-      this.#counts.get(queue.node === undefined ? (storage.topic(topicOfQueue(queue))?.id ?? '') : queue.id) ?? 0;
+    const counts = this.#counts;
+    const idOf = (queue: QueueIdentity): string =>
+      queue.node === undefined ? (storage.topic(topicOfQueue(queue))?.id ?? '') : queue.id;
+    return { of: (queue) => (counts.size === 0 ? 0 : (counts.get(idOf(queue)) ?? 0)), incomplete: this.#incomplete };
   }
 
-  /** A node that does not answer adds nothing. Never rejects. */
+  /** Never rejects. */
   async #refresh(): Promise<void> {
     const { clock, storage, node } = this.#shared;
     this.#refreshAt = Number.POSITIVE_INFINITY;
     const nodes = [node.id, ...otherNodeIds(storage, node.id)];
-    const { responses } = await this.#service.gather(node.id, nodes, null, { timeoutMs: CALL_TIMEOUT_MS });
+    const { responses, failed } = await this.#service.gather(node.id, nodes, null, { timeoutMs: CALL_TIMEOUT_MS });
     const counts = new Map<string, number>();
     for (const { response } of responses)
       for (const [id, count] of response) counts.set(id, (counts.get(id) ?? 0) + count);
     this.#counts = counts;
+    // a node without this broker holds none of its messages
+    this.#incomplete = failed.flatMap(({ node: id, error }) => (isStorageError(error, 'NOT_SUPPORTED') ? [] : id));
     this.#refreshAt = clock.monotonic() + REUSE_MS;
   }
 

@@ -27,7 +27,7 @@ export class IdleCounts {
     return this.#service.serve((idleMs) => this.#countLocal(idleMs));
   }
 
-  /** A node that does not answer adds nothing. */
+  /** The queues of a node that does not answer are absent, like busy ones, so the caller asks each of them. */
   async collect(idleMs: number): Promise<Map<string, QueueCounts>> {
     const { storage, node } = this.#shared;
     const nodes = [node.id, ...otherNodeIds(storage, node.id)];

@@ -124,8 +124,8 @@ class Store implements QueueStore {
     this.#shared.losses.refused(identity);
   }
 
-  heldElsewhere(): Promise<(queue: QueueIdentity) => number> {
-    return this.#held.counter();
+  heldElsewhere(): ReturnType<QueueStore['heldElsewhere']> {
+    return this.#held.counts();
   }
 
   idleCounts(idleMs: number): ReturnType<QueueStore['idleCounts']> {

@@ -11,7 +11,7 @@ export interface NodeService<Request, Answer> {
   ask(node: number, request: Request): Promise<Answer | undefined>;
   /** The answers of the other nodes, then this node's. Leaves out the same nodes as {@link ask}. @throws TIMEOUT */
   gather(request: Request): Promise<Answer[]>;
-  /** This node's answer, then those of the other nodes. Leaves out any node that does not answer. */
+  /** This node's answer, then those of the other nodes. A node that does not answer is left out, and logged. */
   gatherAvailable(request: Request): Promise<Answer[]>;
 }
 
@@ -25,7 +25,7 @@ export class OtherNodes {
   }
 
   serve<Request, Answer>(name: string, answer: (request: Request) => Answer): NodeService<Request, Answer> {
-    const { nodes, node: self, storage } = this.#ctx;
+    const { nodes, node: self, storage, logger } = this.#ctx;
     const service = valueService<Request, [Answer]>(nodes, `rocketmq.${name}`);
     this.#unregisterServices.push(service.serve((request) => [answer(request)]));
     const others = (): number[] => otherNodeIds(storage, self.id);
@@ -46,7 +46,11 @@ export class OtherNodes {
         return responses.map(({ response }) => response[0]);
       },
       gatherAvailable: async (request) => {
-        const { responses } = await service.gather(self.id, [self.id, ...others()], request, options);
+        const { responses, failed } = await service.gather(self.id, [self.id, ...others()], request, options);
+        const silent = failed.flatMap(({ node, error }) => (isStorageError(error, 'NOT_SUPPORTED') ? [] : node));
+        // RocketMQ's responses have no field that marks them as incomplete
+        if (silent.length > 0)
+          logger.warn({ request: name, nodes: silent }, 'some nodes did not respond, so their clients are left out');
         return responses.map(({ response }) => response[0]);
       },
     };

@@ -47,11 +47,10 @@ export interface BacklogJson extends Omit<QueueRow, 'resource' | 'isSecondary'> 
   readonly actions: QueueRow['actions'];
 }
 
-export interface BacklogsJson {
+export interface BacklogsJson extends Omit<ClusterQueues, 'rows'> {
   /** The number of matching queues; `queues` is one page of them. */
   readonly total: number;
   readonly queues: readonly BacklogJson[];
-  readonly silent?: readonly number[];
 }
 
 export interface PeekJson {
@@ -75,9 +74,13 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
       const row = rows.get(idOf(key)) ?? rows.get(idOf({ ...key, vhost: vhost ?? '/' }));
       if (row !== undefined && mayDo(request, 'describe', row.resource)) return visiblePart(request, row);
       if (silent === undefined) return undefined;
-      throw new StorageError('NODE_DOWN', `the queue was not found, but node ${silent.join(', ')} has not reported`, {
-        hint: 'Try again',
-      });
+      throw new StorageError(
+        'NODE_DOWN',
+        `the queue was not found, but some queues of node ${silent.join(', ')} are missing from the list`,
+        {
+          hint: 'Try again',
+        },
+      );
     };
     const shared = mayReuse ? await (all.reusable ?? fresh.reusable) : undefined;
     // the queue may be newer than the shared figures
@@ -106,7 +109,7 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
       const [skip, limit] = [parseCount('skip', skipText), parseLimit(limitText, MAX_QUEUES)];
       const valueOfRow = SORT_KEYS.get(sort);
       if (valueOfRow === undefined) throw invalidRequest(`sort must be one of ${[...SORT_KEYS.keys()].join(', ')}`);
-      const { rows, silent } = await all.get({ mayBeStale: stale !== undefined });
+      const { rows, ...missing } = await all.get({ mayBeStale: stale !== undefined });
       const pace = new Pace(context.clock, TIME_SLICE_MS);
       const found: QueueRow[] = [];
       await pace.map(rows.values(), (row) => {
@@ -117,7 +120,7 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
         (valueOfRow(other) ?? -1) - (valueOfRow(one) ?? -1) || byName(one, other);
       const page = (await firstSorted(found, skip + limit, compare, pace)).slice(skip);
       const queues = await pace.map(page, (row) => toJson(request, row));
-      return { total: found.length, queues, ...(silent && { silent }) };
+      return { total: found.length, queues, ...missing };
     },
   );
 

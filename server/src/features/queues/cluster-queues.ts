@@ -13,6 +13,8 @@ export interface ClusterQueues {
   readonly rows: ReadonlyMap<string, QueueRow>;
   /** Nodes whose queues are missing, wholly or in part. */
   readonly silent?: readonly number[];
+  /** Those of `silent` that did respond, but cannot read all their queues, as while they wait for a hung node. */
+  readonly partial?: readonly number[];
 }
 
 /** Collects the queues of all nodes, each once. With `isFresh`, no node reuses its last sample. */
@@ -24,6 +26,7 @@ export async function gatherQueues(context: AdminContext, isFresh = false): Prom
   const rows = new Map<string, QueueRow>();
   const first = await context.reports.all(ownQueues, { listing, from: 0, isFresh });
   const silent = new Set(first.silent);
+  const partial: number[] = [];
   const readRest = async ({ node, answer }: NodeResponses<QueuePage>['answers'][number]): Promise<void> => {
     let page: QueuePage | undefined = answer;
     for (let from = ROWS_PER_PAGE; page !== undefined; from += ROWS_PER_PAGE) {
@@ -36,7 +39,10 @@ export async function gatherQueues(context: AdminContext, isFresh = false): Prom
       if (!page.hasMore) break;
       page = await context.reports.one(node, ownQueues, { listing, from }).catch(() => undefined);
     }
-    if (page?.isComplete !== true) silent.add(node ?? context.status().nodeId);
+    if (page?.isComplete === true) return;
+    const id = node ?? context.status().nodeId;
+    silent.add(id);
+    if (page !== undefined) partial.push(id);
   };
   await Promise.all(first.answers.map(readRest));
   await pace.map(rows, ([id, { isSecondary }]) => isSecondary && rows.delete(id));
@@ -45,7 +51,7 @@ export async function gatherQueues(context: AdminContext, isFresh = false): Prom
       if (storage.topicById(topic.id) === undefined) return;
       for (const node of withAbsentOwners({ answers: first.answers }, storage, [topic]).silent ?? []) silent.add(node);
     });
-  return { rows, ...(silent.size > 0 && { silent: [...silent] }) };
+  return { rows, ...(silent.size > 0 && { silent: [...silent] }), ...(partial.length > 0 && { partial }) };
 }
 
 export function ownQueues(

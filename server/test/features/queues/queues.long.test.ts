@@ -74,12 +74,13 @@ test('a reset waits for a shard that moves, and changes nothing while one stays 
     expect(await floors()).toEqual([1, 1, 1]);
   }));
 
-test('`queue ls` does not claim that there are no queues while a node has not reported', () =>
+test('`queue ls` does not claim that there are no queues while a node has reported only some, nor that it is silent', () =>
   withJobs(async ({ cli }) => {
     const page = vi.spyOn(LocalQueues.prototype, 'page').mockResolvedValue({ rows: [], isComplete: false });
     onTestFinished(() => page.mockRestore());
     const { out, error } = await cli('queue ls');
-    expect([out, error]).toEqual(['The nodes that answered have no queues.\n', expect.stringContaining('incomplete')]);
+    expect(out).toBe('No queues were reported.\n');
+    expect(error).toBe('warning: the list is incomplete: node 1 responded, but cannot read all of its queues now\n');
   }));
 
 test('a queue keeps per-key order, redelivers, and skips expired messages', () =>

@@ -2,14 +2,14 @@ import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { silentLogger, systemRandom } from '@robustmq/core';
-import { initCluster } from '@robustmq/core/internal/cluster';
+import { StorageError, silentLogger, systemRandom } from '@robustmq/core';
+import { initCluster, Service } from '@robustmq/core/internal/cluster';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import rhea from 'rhea';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { QueueHandle } from '../../../../brokers/amqp/src/queue/handle.ts';
-import { configIn, portOf } from '../../support/node-fixture.ts';
+import { configIn, portOf, urlOf } from '../../support/node-fixture.ts';
 import { channelOn, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 
 const meta = new MemoryMeta();
@@ -64,6 +64,22 @@ test('the overview asks only the queues with new messages, and a page sorts no n
     await channel.deleteQueue(name);
     expect(await page()).toEqual(names.slice(at + 1, at + 3));
   }
+});
+
+test('the counts of a queue name a node that has not said how many of its messages it holds', async () => {
+  await http(nodes[0], 'PUT queues/%2F/counted', { durable: true });
+  onTestFinished(() => http(nodes[0], 'DELETE queues/%2F/counted'));
+  const { call } = Service.prototype;
+  const silent = vi.spyOn(Service.prototype, 'call').mockImplementation(function (node, request, options) {
+    if (node === 3 && request === null) return Promise.reject(new StorageError('TIMEOUT', 'no answer'));
+    return call.call(this, node, request, options);
+  });
+  onTestFinished(() => silent.mockRestore());
+  const named = async (path) => (await fetch(`${urlOf(nodes[0])}/api/${path}`)).headers.get('x-incomplete-nodes');
+  for (const path of ['queues', 'queues/%2F/counted', 'overview'])
+    await expect.poll(() => named(path), POLL_OPTIONS).toBe('robustmq@3');
+  silent.mockRestore();
+  await expect.poll(() => named('queues'), POLL_OPTIONS).toBeNull();
 });
 
 test('any node lists and closes the connections, channels and consumers of all nodes', async () => {

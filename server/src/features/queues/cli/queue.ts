@@ -45,7 +45,7 @@ const queueLs: Command = {
       queue.oldestAgeMs === undefined ? '-' : `${Math.floor(queue.oldestAgeMs / 1000)}s`,
       ...(hasHeld ? [queue.held ?? '-'] : []),
     ]);
-    const none = isComplete ? NO_QUEUES : 'The nodes that answered have no queues.\n';
+    const none = isComplete ? NO_QUEUES : 'No queues were reported.\n';
     return printResult(call, queues, () => (rows.length > 0 ? table(head, rows) : none));
   },
 };
@@ -174,15 +174,18 @@ async function fetchBacklogs(call: Call, kind = 'all'): Promise<{ queues: Backlo
   const client = new AdminClient(call);
   const queues: BacklogJson[] = [];
   const silent = new Set<number>();
+  const partial = new Set<number>();
   for (let hasMore = true; hasMore;) {
     const query = `sort=name&limit=${PAGE_SIZE}&skip=${queues.length}${kind === 'all' ? '' : `&kind=${kind}`}`;
     const page = await client.get<BacklogsJson>(`${BACKLOGS}?${query}`);
     queues.push(...page.queues);
-    for (const node of page.silent ?? []) silent.add(node);
+    for (const node of page.silent ?? []) (page.partial?.includes(node) ? partial : silent).add(node);
     hasMore = page.queues.length === PAGE_SIZE;
   }
   warnIfIncomplete(call, silent.size > 0 ? [...silent] : undefined);
-  return { queues, isComplete: silent.size === 0 };
+  for (const node of partial)
+    call.io.error(`warning: the list is incomplete: node ${node} responded, but cannot read all of its queues now\n`);
+  return { queues, isComplete: silent.size + partial.size === 0 };
 }
 
 function settingsText({ settings, own }: QueueSettingsJson): string {
