@@ -1,6 +1,7 @@
 /** Where the consumers start that a snapshot lacks, because they were created after its cut. Pure. */
 
 import { getTopicHold, holdAnnotations } from '../settings/hold.ts';
+import { withRetentionOrigin } from '../settings/retention-origin.ts';
 import { mergeOverrides } from '../settings/settings.ts';
 import type { TopicOverrides } from '../topic.ts';
 import { restoreAnnotations, restoredStartOf } from '../topics/restored-start.ts';
@@ -20,7 +21,7 @@ export function withStartAtCut(
   const saved = annotated(overrides);
   // consumers may not have returned since an earlier restore
   const starts = cut.map(({ logStart, end }, shard) => restoredStartOf(saved, shard, logStart) ?? end);
-  const marked = mergeOverrides(overrides, {
+  const marked = mergeOverrides(withRetentionOrigin(overrides), {
     annotations: { ...retainedAnnotations(archived), ...restoreAnnotations(ends, starts) },
   });
   const hold = getTopicHold(archived);

@@ -1,4 +1,5 @@
 /** Collects what the documents of one instance say about topics, shard heads and other archives. */
+
 import { createHash } from 'node:crypto';
 import { type HeadRow, NEW_HEAD } from '../chain/chain.ts';
 import type { ArchiveShelf } from '../engine.ts';
@@ -7,6 +8,7 @@ import { rowsOf } from '../meta/rows-of.ts';
 import { retentionAnnotations } from '../mirror/ages.ts';
 import type { Clock, Counter, Random } from '../runtime/world.ts';
 import { getTopicHold } from '../settings/hold.ts';
+import { retentionOriginAnnotation, retentionOriginOf } from '../settings/retention-origin.ts';
 import { instancesOf } from '../settings/tiers.ts';
 import type { Topic } from '../topic.ts';
 import { topicKey } from '../topics/table.ts';
@@ -125,13 +127,14 @@ export function describeTopic(topic: Topic, wall: number): Omit<ArchivedTopic, '
     ...claimAnnotations(topic),
     ...retainedAnnotations(topic),
     ...retentionAnnotations(topic, wall),
+    ...retentionOriginAnnotation(retentionOriginOf(topic)),
   };
   return {
     name,
     id,
     shardCount,
     settings,
-    ...(Object.keys(annotations).length > 0 && { annotations }),
+    annotations,
     ...(mirror && { mirror }),
     ...(promoted && { promoted }),
   };

@@ -1,6 +1,7 @@
 import type { TopicMirror } from '../broker/mirrored.ts';
 import type { MirrorHead } from '../chain/chain.ts';
 import { getTopicHold, holdAnnotations } from '../settings/hold.ts';
+import { withRetentionOrigin } from '../settings/retention-origin.ts';
 import { mergeOverrides } from '../settings/settings.ts';
 import type { TopicSettings } from '../topic.ts';
 import { appliedRetention, hasOwnRetentionTime } from '../topics/mirrored/settings.ts';
@@ -27,7 +28,7 @@ export function promotedRow(
   );
   const { bytes } = settings.retention;
   const excess = mirror.settings.segment?.bytes ?? SOURCE_SEGMENT_BYTES;
-  const overrides = mergeOverrides(taken, row.overrides);
+  const overrides = mergeOverrides(taken, withRetentionOrigin(row.overrides));
   return {
     ...row,
     overrides: hold ? mergeOverrides(overrides, { annotations: holdAnnotations({ ...hold, from }) }) : overrides,

@@ -12,6 +12,7 @@ import { createHash, subtle } from 'node:crypto';
 import type { BlobStore } from '../engine.ts';
 import { isStorageError, RobustError } from '../runtime/errors.ts';
 import { lruCache } from '../runtime/lru-cache.ts';
+import { withGuessedOrigin } from '../topics/stored/carried-retention.ts';
 import { DamageMarks, isDamage } from './damage-marks.ts';
 import {
   type BlobRef,
@@ -107,8 +108,8 @@ export class SnapshotFolder {
     }
   }
 
-  topics({ topics }: SnapshotManifest): AsyncGenerator<SavedTopic> {
-    return this.list(topics, TOPIC_SHAPE);
+  async *topics({ topics }: SnapshotManifest): AsyncGenerator<SavedTopic> {
+    for await (const topic of this.list(topics, TOPIC_SHAPE)) yield withGuessedOrigin(topic);
   }
 
   /** A topic's segments, grouped by shard. @throws SNAPSHOT_DAMAGED */

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { EngineInstance } from '../engine/instance.ts';
 import { internalEngine, isInternal } from '../settings/internal.ts';
 import type { TopicPolicy } from '../settings/policy.ts';
+import { withRetentionOrigin } from '../settings/retention-origin.ts';
 import { mergeOverrides, resolveSettings } from '../settings/settings.ts';
 import { NO_TABLE, TABLE_DIRECTORY, tableSettingsOf } from '../settings/tables/settings.ts';
 import { usableColderTiers } from '../settings/tiers.ts';
@@ -22,7 +23,8 @@ export function restoredOverrides(topic: SavedTopic, policy: TopicPolicy, engine
   const { name, settings } = topic;
   const resolved = topicOf({ ...topic, shards: settings.shards }, policy).settings;
   const { shards: _, table: _table, ...changed } = differences(settings, resolved);
-  let overrides = mergeOverrides(topic.overrides, { ...changed, ...tableChanges(settings, resolved, engines) });
+  const own = settings.retention.ms === resolved.retention.ms ? topic.overrides : withRetentionOrigin(topic.overrides);
+  let overrides = mergeOverrides(own, { ...changed, ...tableChanges(settings, resolved, engines) });
   if (!engines.has(settings.engine)) {
     const engine = isInternal(name) ? internalEngine(engines, policy.defaults.engine) : null;
     overrides = mergeOverrides(overrides, { engine, engineSettings: engine === null ? null : {} });

@@ -14,6 +14,7 @@ import {
   internalSettings,
   isInternal,
 } from '../settings/internal.ts';
+import { alteredOverrides } from '../settings/retention-origin.ts';
 import { mergeOverrides, resolveSettings } from '../settings/settings.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
 import type { Topic, TopicOverrides } from '../topic.ts';
@@ -216,7 +217,7 @@ export class TopicChanges {
     const row: TopicRow = {
       ...known.row,
       shards: changes.shards ?? known.row.shards,
-      overrides: mergeOverrides(known.row.overrides, changes),
+      overrides: alteredOverrides(known.row.overrides, changes),
     };
     const changed = topicOf(row, this.#table.policy);
     const { settings } = changed;

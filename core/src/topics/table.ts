@@ -18,10 +18,10 @@ import { isInternal } from '../settings/internal.ts';
 import type { TopicPolicy } from '../settings/policy.ts';
 import { mergeOverrides, resolveSettings, valueAt } from '../settings/settings.ts';
 import { instancesOf } from '../settings/tiers.ts';
-import { withBuiltInRetention } from '../settings/written-retention.ts';
+import { carriesBuiltInRetention } from '../settings/written-retention.ts';
 import { flatName, type Topic, type TopicOverrides } from '../topic.ts';
 import { resolveMirror } from './mirrored/settings.ts';
-import { isRestored } from './restored-start.ts';
+import { withGuessedOrigin } from './stored/carried-retention.ts';
 
 export interface TopicRow {
   readonly id: string;
@@ -39,7 +39,7 @@ export const topicCodec: RowCodec<TopicRow> = rowCodec('T', 1, (json) => {
     throw new Error('a field is missing');
   const { overrides, mirror, promoted, lowered } = json as Partial<TopicRow>; // validated before it was written
   const optional = { ...(mirror && { mirror }), ...(promoted && { promoted }), ...(lowered && { lowered }) };
-  return { id, name, shards, overrides: overrides ?? {}, ...optional };
+  return withGuessedOrigin({ id, name, shards, overrides: overrides ?? {}, ...optional });
 });
 
 export const TOPICS = 'topic/';
@@ -70,11 +70,9 @@ export function topicOf(row: TopicRow, policy: TopicPolicy): Topic {
   const { id, name, shards, promoted } = row;
   const mirror = row.mirror && resolveMirror(row.mirror, resolveSettings(name, row.overrides, policy), policy);
   const overrides = mirror === undefined ? row.overrides : mergeOverrides(mirror.taken, row.overrides);
-  const resolved = resolveSettings(name, overrides, policy);
+  const { settings, origins: found } = resolveSettings(name, overrides, policy);
+  const origins = carriesBuiltInRetention(row.overrides) ? { ...found, 'retention.ms': 'default' } : found;
   const { annotations } = overrides;
-  // a restore and a promotion store all settings with the topic, also those that nobody has written
-  const isCarriedOver = promoted !== undefined || isRestored(overrides);
-  const { settings, origins } = isCarriedOver ? withBuiltInRetention(resolved) : resolved;
   const taken = mirror && Object.keys(origins).filter((path) => valueAt(mirror.taken, path) !== undefined);
   return {
     id,

@@ -15,6 +15,8 @@ import type { Finding } from '../../src/archive/verify.ts';
 import { batch, DEFAULTS } from '../storage/harness.ts';
 import { ShelfWorld } from './shelf-world.ts';
 
+const WEEK = 7 * 86_400_000;
+
 let world: ShelfWorld;
 afterEach(async () => await world.remove());
 
@@ -57,14 +59,37 @@ describe('A restore', () => {
   });
 
   it.each([
+    ['the topic', { ms: WEEK }, true],
+    ['the defaults', { ms: null }, false],
+  ])('keeps seven days of %s (%j) as they were, and later takes written ones', async (_, retention, isWritten) => {
+    await openArchivedWorld();
+    const { storage } = world.node;
+    storage.setPolicy({
+      ...storage.policy,
+      defaults: { ...storage.policy.defaults, retention: { ms: WEEK, bytes: -1 } },
+    });
+    await storage.alterTopic('t', { retention });
+    await vi.waitFor(async () => expect((await world.manifest()).topics[0].settings.retention.ms).toBe(WEEK), {
+      timeout: 15_000,
+    });
+    await world.loseAllButArchive();
+    await restore(world.meta);
+    await world.start();
+    const topic = world.node.storage.topic('t');
+    expect([topic.settings.retention.ms, isRetentionWritten(topic)]).toEqual([WEEK, isWritten]);
+    expect(isRetentionWritten(await world.node.storage.alterTopic('t', { retention: { ms: WEEK } }))).toBe(true);
+  });
+
+  it.each([
     [7, false],
     [3, true],
-  ])('keeps a retention of %i days, which counts as written: %s', async (days, isWritten) => {
+  ])('keeps %i days from a manifest without origins, which count as written: %s', async (days, isWritten) => {
     await openArchivedWorld();
     await world.loseAllButArchive();
     const manifest = await world.manifest();
     const ms = days * 86_400_000;
     manifest.topics[0].settings.retention.ms = ms;
+    delete manifest.topics[0].annotations;
     const target = { meta: world.meta, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
     const source = { reader: await world.archive(), manifest, instance: 'cold' };
     await restoreArchive({ ...target, ...source, clock: systemClock, random: systemRandom });

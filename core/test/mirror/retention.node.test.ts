@@ -1,5 +1,6 @@
 import { systemClock } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
+import { isRetentionWritten } from '../../src/settings/written-retention.ts';
 import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { servicesOf } from '../../src/storage/services.ts';
 import { at, committedOf } from './source-log.ts';
@@ -161,4 +162,12 @@ test("a promoted standby keeps what had waited for its source's readers for anot
   await world.promote();
   expect(await world.keptAfter(6)).toBe('0');
   expect(await world.keptAfter(2)).toBe('');
+});
+
+test.each(['before', 'after'])('seven days that are written %s a promotion win over the readers', async (when) => {
+  const retention = { ms: 7 * DAY };
+  const world = await openMirror({ retention: { ms: 7 * DAY, bytes: -1 } }, when === 'before' ? { retention } : {});
+  await world.promote();
+  if (when === 'after') await world.storage.alterTopic('t', { retention });
+  expect(isRetentionWritten(world.storage.topic('t'))).toBe(true);
 });

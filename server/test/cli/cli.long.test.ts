@@ -100,6 +100,7 @@ test('config init writes a file of at most 12 lines that check accepts, and neve
   inFolder(async (cwd) => {
     expect((await command(['config', 'init'], { cwd })).code).toBe(0);
     expect((await readFile(join(cwd, 'robust.yaml'), 'utf8')).trim().split('\n').length).toBeLessThanOrEqual(12);
+    expect(await readFile(join(cwd, 'robust.yaml'), 'utf8')).not.toMatch(/^defaults:.*retention/m);
     expect(await command(['check', '-c', 'robust.yaml'], { cwd })).toMatchObject({ code: 0, error: '' });
     expect(await command(['config', 'init'], { cwd })).toMatchObject({ code: 1 });
   }));

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { ArchivedTopic } from '../../archive/manifest.ts';
 import { putTopic } from '../../archive/restore.ts';
 import type { TopicMirror } from '../../broker/mirrored.ts';
+import { withRetentionOrigin } from '../../settings/retention-origin.ts';
 import { mergeOverrides } from '../../settings/settings.ts';
 import { instancesOf } from '../../settings/tiers.ts';
 import type { StorageOptions } from '../../shard/options.ts';
@@ -25,14 +26,16 @@ export async function resumeTopic(
     meta.commit({ id: random.uuid(), puts: [{ key, value: topicCodec.encode(changed) }] });
   if (mirror !== undefined && staysPromoted(topic)) {
     logger.warn({ topic: topic.name, ends: topic.promoted?.ends }, 'this mirror was promoted after the backup');
-    await put(withMirrorState({ ...row, overrides: mergeOverrides(mirror.taken, row.overrides) }, topic));
+    await put(
+      withMirrorState({ ...row, overrides: mergeOverrides(mirror.taken, withRetentionOrigin(row.overrides)) }, topic),
+    );
     return await resumeTopic(options, topic);
   }
   const kept = keptByEither(own, topic.settings);
   const isRaised = kept.cleanup !== own.cleanup || !isDeepStrictEqual(kept.retention, own.retention);
   if (!isRaised && row.shards >= topic.shardCount) return;
   const shards = Math.max(row.shards, topic.shardCount);
-  const overrides = isRaised ? mergeOverrides(row.overrides, kept) : row.overrides;
+  const overrides = isRaised ? mergeOverrides(withRetentionOrigin(row.overrides), kept) : row.overrides;
   await put({ ...row, shards, overrides });
   logger.warn({ topic: topic.name, shards, ...kept }, 'the topic keeps settings that were raised after the backup');
 }

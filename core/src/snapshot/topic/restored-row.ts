@@ -1,7 +1,9 @@
 /** The row of a topic that is restored into a running cluster. Pure. */
+
 import { claimAnnotations, NO_MQTT_NAME, retainedAnnotations } from '../../archive/archived-annotations.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
 import type { TopicPolicy } from '../../settings/policy.ts';
+import { withRetentionOrigin } from '../../settings/retention-origin.ts';
 import { mergeOverrides } from '../../settings/settings.ts';
 import { NO_TABLE, tableSettingsOf } from '../../settings/tables/settings.ts';
 import { type TopicRow, topicOf } from '../../topics/table.ts';
@@ -9,7 +11,7 @@ import type { SavedTopic } from '../format.ts';
 import { restoredOverrides } from '../restored-settings.ts';
 
 /** These describe the topic's records or settings. The others belong to readers, which are not restored. */
-const KEPT_ANNOTATIONS = /^(kafka\.|robust\.(large-messages|usedSchemas)$|queue\.dead-letter-author$)/;
+const KEPT_ANNOTATIONS = /^(kafka\.|robust\.(large-messages|retention-origin|usedSchemas)$|queue\.dead-letter-author$)/;
 
 /** The topic gets no table, because the table of the original may still exist. */
 export function restoredRow(
@@ -18,7 +20,10 @@ export function restoredRow(
   policy: TopicPolicy,
   engines: ReadonlyMap<string, EngineInstance>,
 ): TopicRow {
-  const original = topicOf({ ...saved, shards: saved.shards.length }, policy);
+  const original = topicOf(
+    { ...saved, overrides: withRetentionOrigin(saved.overrides), shards: saved.shards.length },
+    policy,
+  );
   const annotations = {
     ...Object.fromEntries(Object.entries(original.annotations ?? {}).filter(([key]) => KEPT_ANNOTATIONS.test(key))),
     ...claimAnnotations(original),

@@ -54,7 +54,7 @@ data: ./data
 topics: # the first rule that matches a topic's name wins
   - { match: "fast.*", engine: memory }
   - { match: "orders.*", engine: local, shards: 4, retention: { ms: 30d } }
-defaults: { engine: local, retention: { ms: 7d } }
+defaults: { engine: local }
 brokers:
   mqtt: { port: 1883 }
   kafka: { port: 9092 }
