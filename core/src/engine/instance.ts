@@ -26,3 +26,6 @@ const DURABILITY_RANK: Readonly<Record<Durability, number>> = {
 export function isWeaker(to: EngineInstance, than: EngineInstance): boolean {
   return DURABILITY_RANK[to.capabilities.durability] < DURABILITY_RANK[than.capabilities.durability];
 }
+
+/** The parts of an engine instance needed to resolve and validate a topic's settings. */
+export type EngineInfo = Pick<EngineInstance, 'name' | 'definition' | 'capabilities' | 'hasMinimumDuration'>;

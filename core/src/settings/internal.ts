@@ -1,7 +1,7 @@
 /** Topics in which brokers keep their own state. */
 
 import { ALL_INTERNAL_TOPICS, type InternalTopic, isHeldTopic } from '../broker/internal-names.ts';
-import type { EngineInstance } from '../engine/instance.ts';
+import type { EngineInfo } from '../engine/instance.ts';
 import { NO_ARCHIVE, type Topic, type TopicOverrides } from '../topic.ts';
 
 /** The names of Kafka's own internal topics. They are reserved, because tools treat them as internal. */
@@ -77,11 +77,11 @@ export function internalSettings(name: InternalTopic, engine: string, maxBatchBy
  * node.
  */
 export function internalEngine(
-  engines: ReadonlyMap<string, EngineInstance>,
+  engines: ReadonlyMap<string, EngineInfo>,
   defaultEngine: string,
   isCluster = false,
 ): string {
-  const isShared = ({ capabilities }: EngineInstance): boolean =>
+  const isShared = ({ capabilities }: EngineInfo): boolean =>
     capabilities.placement === 'cluster' && capabilities.append;
   const all = isCluster ? [...engines.values()].filter(isShared) : [];
   // groups and sessions wait for these writes, so prefer replicated disks to an object store

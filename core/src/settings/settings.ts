@@ -23,7 +23,7 @@ export interface ResolvedSettings {
 const LARGE_MESSAGES_ANNOTATION = 'robust.large-messages';
 const LARGE_MESSAGE_BYTES = 16 * 1024 * 1024;
 /**
- * Set for a durable queue, for retries and for dead letters. No rule puts such a topic on an engine that loses its
+ * Set for a durable queue, for retries and for dead letters. Such a topic never inherits an engine that loses its
  * records when the node stops.
  */
 export const DURABLE_ANNOTATION = 'robust.durable';
@@ -74,12 +74,17 @@ interface NamedInstance {
 }
 
 export function resolveSettings(name: string, overrides: TopicOverrides, policy: TopicPolicy): ResolvedSettings {
-  const rule = withDurableEngine(ruleOf(name, overrides, policy.rules), overrides, policy);
+  const rule = ruleOf(name, overrides, policy.rules);
   const queue = queueOfSeparateTopic(name, overrides);
   const configured = (settings: TopicOverrides): TopicOverrides =>
     queue === undefined ? settings : withNameInSubjects(settings, queue);
-  const ofRule = configured(rule?.overrides ?? {});
-  const defaults = configured(policy.defaults);
+  const isUnfit = ({ engine }: TopicOverrides): boolean =>
+    overrides.annotations?.[DURABLE_ANNOTATION] === 'true' && !!engine && policy.isVolatile?.(engine) === true;
+  let ofRule = configured(rule?.overrides ?? {});
+  if (isUnfit(ofRule)) ofRule = { ...ofRule, engine: null, engineSettings: null };
+  let defaults = configured(policy.defaults);
+  if (isUnfit(defaults) && policy.durableEngine)
+    defaults = { ...defaults, engine: policy.durableEngine(), engineSettings: {} };
   const origins: Record<string, string> = {};
   const values: Record<string, unknown> = {};
   for (const path of SETTING_PATHS) {
@@ -144,17 +149,6 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
 export function ruleOf(name: string, overrides: TopicOverrides, rules: readonly TopicRule[]): TopicRule | undefined {
   const queue = queueOfSeparateTopic(name, overrides);
   return rules.find(({ match }) => globMatches(match, name) || (queue !== undefined && globMatches(match, queue)));
-}
-
-function withDurableEngine(
-  rule: TopicRule | undefined,
-  own: TopicOverrides,
-  policy: TopicPolicy,
-): TopicRule | undefined {
-  const engine = rule?.overrides.engine;
-  if (rule === undefined || !engine || own.annotations?.[DURABLE_ANNOTATION] !== 'true') return rule;
-  if (policy.isVolatile?.(engine) !== true) return rule;
-  return { ...rule, overrides: { ...rule.overrides, engine: null, engineSettings: null } };
 }
 
 /** Replaces `%t` in each subject with the name. */

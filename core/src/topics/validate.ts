@@ -1,6 +1,6 @@
 import { Ajv } from 'ajv';
 import { isHeldTopic } from '../broker/internal-names.ts';
-import type { EngineInstance } from '../engine/instance.ts';
+import type { EngineInfo, EngineInstance } from '../engine/instance.ts';
 import { isWeaker } from '../engine/instance.ts';
 import { StorageError } from '../runtime/errors.ts';
 import { formatUnit } from '../runtime/units.ts';
@@ -23,9 +23,6 @@ export function checkTopicName(name: string): void {
       hint: 'Use 1 to 249 letters, digits, ".", "_" and "-", but not "." or ".."',
     });
 }
-
-/** The parts of an engine instance needed to validate a topic's settings. */
-export type EngineInfo = Pick<EngineInstance, 'name' | 'definition' | 'capabilities' | 'hasMinimumDuration'>;
 
 /** Where a node can store a topic's data. */
 export interface Stores extends Pick<StorageOptions, 'lacksTableDirectory'> {

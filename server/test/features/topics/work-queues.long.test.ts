@@ -186,8 +186,8 @@ test(
   240_000,
 );
 
-describe('under a rule for the engine memory', () => {
-  const sets = [...SETS, 'topics=[{ match: "jobs*", engine: memory }]'];
+describe.each(['topics=[{ match: "jobs*", engine: memory }]', 'defaults.engine=memory'])('under %s', (setting) => {
+  const sets = [...SETS, setting];
 
   test.each(['the queue', 'another client'])('a durable queue survives a restart, if %s creates its topic', (first) =>
     withNodes(undefined, async ({ start }) => {
@@ -204,7 +204,7 @@ describe('under a rule for the engine memory', () => {
     }),
   );
 
-  test('a rule that is added later leaves a durable queue where it is, and takes one that is not durable', () =>
+  test('a reload leaves a durable queue where it is, and takes one that is not durable', () =>
     withNodes(undefined, async ({ start, config }) => {
       const node = await start(1, ...SETS);
       const channel = await withJobs(node);
