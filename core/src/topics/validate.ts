@@ -45,7 +45,7 @@ export function checkRequest(request: TopicOverrides, settings: TopicSettings, s
 }
 
 /** Like the colder tiers, `archive.within` is ignored without an archive, unless the request itself sets it. */
-function checkWithin(request: TopicOverrides, { archive, cleanup }: TopicSettings, engines: Stores['engines']): void {
+function checkWithin(request: TopicOverrides, { archive }: TopicSettings, engines: Stores['engines']): void {
   const within = request.archive?.within ?? archive.within ?? -1;
   if (within === -1) return;
   checkIntegerRange('archive.within', within, MIN_WITHIN_MS, MAX_WITHIN_MS);
@@ -53,8 +53,6 @@ function checkWithin(request: TopicOverrides, { archive, cleanup }: TopicSetting
     throw new StorageError('TOPIC_INVALID', 'archive.within is set, but archive.to is none', {
       hint: 'Name the archive with archive.to (--archive-to)',
     });
-  // a compacted topic is refused only if the request itself sets `within`, so that a rule for all topics can set it
-  if (cleanup !== 'delete' && typeof request.archive?.within !== 'number') return;
   if (engines.get(archive.to)?.hasMinimumDuration === true)
     throw new StorageError(
       'NOT_SUPPORTED',

@@ -11,6 +11,7 @@ describe('the setting archive.within', () => {
     [{ archive: { within: HOUR + 1 } }, 'from 5000 to 3600000'],
     [{ archive: { to: 'none', within: MINUTE } }, 'archive.to is none'],
     [{ archive: { to: 'cold' } }, 'minimum storage duration'],
+    [{ archive: { to: 'cold' }, cleanup: 'compact' }, 'minimum storage duration'],
   ])('refuses %j', async (changes, message) => {
     const { cluster, clock, storage } = await withinWorld();
     cluster.running[0].engines.get('cold').hasMinimumDuration = true;
