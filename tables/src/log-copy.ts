@@ -12,6 +12,7 @@ import { DaySort } from './day-sort.ts';
 import { type Draft, FILES_PER_MANIFEST, sumOf } from './draft.ts';
 import { mapRequests } from './folder.ts';
 import type { DataFile } from './iceberg/manifest.ts';
+import { firstMissable } from './stored/old-gaps.ts';
 import type { SkipCounts, TableRow } from './table-row.ts';
 import { hasManyManifests } from './upkeep/compact.ts';
 import { byDay, extendBackfill } from './upkeep/merge-backfill.ts';
@@ -209,7 +210,7 @@ export class LogCopy {
       const to = stoppedAt ?? next;
       const lost = lostBetween(ends, range.shard, from, to);
       const trimmed = from - range.from;
-      const newFrom = Math.max(from, this.#base.oldGapsEnd?.[range.shard] ?? 0);
+      const newFrom = firstMissable(this.#base, range.shard, from);
       const unused = (base: number, end: number): number => skippedByRestores(this.#base, range.shard, base, end);
       const newlyLost = Math.max(0, lostBetween(ends, range.shard, newFrom, to) - unused(newFrom, to));
       const missed = trimmed - unused(range.from, from) + newlyLost;

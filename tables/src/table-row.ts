@@ -1,12 +1,14 @@
 /** A table's row in Meta. It is the only source of truth: the files and the positions change in one guarded commit. */
+
 import { type RowCodec, rowCodec } from '@robustmq/core/internal/meta';
 import type { Bounds } from './data-file.ts';
 import type { TableColumns } from './schema.ts';
+import type { OldGaps } from './stored/old-gaps.ts';
 import type { SkippedOffsets } from './tables.ts';
 import type { VersionInForce } from './values/version-in-force.ts';
 
 /** The part of the row that every node keeps in memory. */
-export interface TableHead {
+export interface TableHead extends OldGaps {
   readonly id: string;
   readonly topic: string;
   readonly topicId: string;
@@ -26,8 +28,6 @@ export interface TableHead {
   readonly missed: number;
   /** They lack the offsets that earlier releases skipped, which are shown as `unrecorded`. */
   readonly skipped?: Readonly<SkipCounts>;
-  /** Written up to 0.1.2. By shard, the gaps below this offset are older than the table, and are not missed. */
-  readonly oldGapsEnd?: Readonly<Record<number, number>>;
   /** Gaps that the table has yet to pass, and that restores left or that predate it. Absent if it never had one. */
   readonly restoreGaps?: readonly (readonly [shard: number, base: number, end: number])[] | undefined;
   /**

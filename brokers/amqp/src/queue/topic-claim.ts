@@ -117,27 +117,22 @@ export function claimChanges(topic: Topic, spec: QueueSpec): TopicOverrides | un
   const { identity, rules } = spec;
   const hold = getTopicHold(topic);
   if (hold?.id !== identity.id) return undefined;
-  const isUnmarked = isTemporary(spec) && isCreatedFor(topic, identity) && !topic.annotations?.[TEMPORARY_ANNOTATION];
-  const missing = {
-    ...(hold.keeps === undefined && holdAnnotations({ ...hold, keeps: ARCHIVED })),
-    ...(isUnmarked && { [TEMPORARY_ANNOTATION]: 'true' }),
-    ...(identity.durable && !topic.annotations?.[DURABLE_ANNOTATION] && { [DURABLE_ANNOTATION]: 'true' }),
+  const has = (annotation: string): boolean => topic.annotations?.[annotation] !== undefined;
+  const isOwnTopic = isCreatedFor(topic, identity);
+  const retention = rules.type === 'stream' ? heldRetentionOf(rules, has(FOLLOWS_ANNOTATION)) : undefined;
+  const wanted = {
+    ...holdAnnotations({ ...hold, keeps: hold.keeps ?? ARCHIVED, ...(retention && { retention }) }),
+    [GUARDED_ANNOTATION]: refusesWhenFull(rules) || has(MAX_PRIORITY_ANNOTATION) ? 'true' : null,
+    ...(isOwnTopic && isTemporary(spec) && { [TEMPORARY_ANNOTATION]: 'true' }),
+    ...(identity.durable && { [DURABLE_ANNOTATION]: 'true' }),
   };
-  const completion = Object.keys(missing).length > 0 ? { annotations: missing } : undefined;
-  if (rules.type === 'stream') {
-    const retention = heldRetentionOf(rules, topic.annotations?.[FOLLOWS_ANNOTATION] !== undefined);
-    const changed = LIMITS.filter((limit) => hold.retention?.[limit] !== retention[limit]);
-    if (changed.length === 0) return completion;
-    // an operator may have set the other limit on the topic
-    const overrides = Object.fromEntries(changed.map((limit) => [limit, retention[limit]]));
-    return {
-      annotations: { ...missing, ...holdAnnotations({ ...hold, keeps: ARCHIVED, retention }) },
-      ...(isCreatedFor(topic, identity) && { retention: overrides }),
-    };
-  }
-  const needsGuard = refusesWhenFull(rules) || topic.annotations?.[MAX_PRIORITY_ANNOTATION] !== undefined;
-  if (needsGuard === (topic.annotations?.[GUARDED_ANNOTATION] !== undefined)) return completion;
-  return { annotations: { ...completion?.annotations, [GUARDED_ANNOTATION]: needsGuard ? 'true' : null } };
+  const changed = Object.entries(wanted).filter(([name, value]) => value !== (topic.annotations?.[name] ?? null));
+  if (changed.length === 0) return undefined;
+  const annotations = Object.fromEntries(changed);
+  if (retention === undefined || !isOwnTopic) return { annotations };
+  // an operator may have set the other limit on the topic
+  const limits = LIMITS.filter((limit) => hold.retention?.[limit] !== retention[limit]);
+  return { annotations, retention: Object.fromEntries(limits.map((limit) => [limit, retention[limit]])) };
 }
 
 /** Claims the topic for the queue, or brings the claim up to date. Idempotent. */

@@ -294,7 +294,8 @@ export class Catalog {
       kind: 'queue',
       id,
       name,
-      rank: rankOf(entry),
+      // a topic-backed queue keeps its name, and otherwise the newest queue gets it
+      rank: entry.declaredAt ?? Infinity,
       ...tables,
       applied,
       identity,
@@ -373,11 +374,6 @@ function identityOf(entry: QueueEntry, { effective, hasPolicyRoute }: AppliedPol
     arguments: effective,
     separateTopic: entry.separateTopic,
   };
-}
-
-/** Topic-backed queues rank first, then those without a time of declaration, then the newest. */
-function rankOf({ node, declaredAt = Number.MAX_VALUE }: QueueEntry): number {
-  return node === undefined ? Infinity : declaredAt;
 }
 
 function isSameExceptUser(a: Entry, b: Entry): boolean {

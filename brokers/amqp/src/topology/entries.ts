@@ -52,7 +52,7 @@ export interface QueueEntry extends DeclaredEntry, TopicChoice {
   readonly exclusive: boolean;
   /** The node that holds the queue in memory. */
   readonly node?: number;
-  /** When an in-memory queue was declared, in wall ms. A queue without it never gives up its name. */
+  /** When an in-memory queue was declared, in wall ms. */
   readonly declaredAt?: number;
   /** The user who set up the queue's dead-letter route. */
   readonly deadLetterUser?: StoredPrincipal;

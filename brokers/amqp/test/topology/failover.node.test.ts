@@ -89,7 +89,7 @@ test.each([{ exclusive: true }, { durable: true }])(
 
 test.each(['abcde', 'edcba', 'cebda'])('queues of one name rank the same in any order of arrival: %s', (order) => {
   const dated = (declaredAt) => ({ node: 1, declaredAt });
-  const queues = { a: {}, b: { node: 2 }, d: dated(2), c: dated(2), e: dated(1) };
+  const queues = { a: {}, b: dated(3), d: dated(2), c: dated(2), e: dated(1) };
   const catalog = new Catalog({ open: () => ({ close() {} }), topicOf: (_, name) => name });
   for (const id of order) catalog.set(id, { kind: 'queue', vhost: '/', name: 'q', id, arguments: [], ...queues[id] });
   for (const id of Object.keys(queues)) {
