@@ -29,6 +29,10 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     file: 'peers/many-clients/many-clients.ts',
     needs: ['kafka-clients'],
   },
+  bytes: {
+    what: 'processor time for a GB under a thin Kafka load, compared with Apache Kafka and a yardstick',
+    file: 'peers/bytes/bytes.ts',
+  },
   cost: { what: 'promises and heap bytes for a Kafka batch of one record', file: 'protocols/batch-cost/batch-cost.ts' },
   storage: {
     what: 'appends of 1 KB to local-file, alternating with plain writes to a file opened with O_DSYNC',

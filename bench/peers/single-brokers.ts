@@ -29,11 +29,11 @@ async function kafka(_folder: string, stack: AsyncDisposableStack): Promise<Syst
   return singleBroker(broker.pid, broker.port);
 }
 
-function singleBroker(pid: number, port: number): System {
+export function singleBroker(pid: number, port: number, createTopic: typeof create = create): System {
   return {
     pids: [pid],
     async topic(name, partitions) {
-      await create(port, name, partitions, 1);
+      await createTopic(port, name, partitions, 1);
       return [await leaderAt(port, name, partitions, partitions)];
     },
   };

@@ -101,7 +101,7 @@ function kafkaSystems(): Record<string, Start> {
   return { 'kafka-default': system(false), kafka: system(true) };
 }
 
-async function createSynced(port: number, topic: string, partitions: number, replicas: number): Promise<void> {
+export async function createSynced(port: number, topic: string, partitions: number, replicas: number): Promise<void> {
   const wire = await KafkaWire.open(port);
   const body = new Fields().int32(1).string(topic).int32(partitions).int16(replicas).int32(0);
   body.int32(1).string('flush.messages').string('1').int32(30_000).int8(0);

@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- cost [--only wide,narrow --engine memory --allocators 20 --bin OTHER/bin/robust-server]`: promises
  * and heap bytes for a Kafka batch of one record. `--allocators` lists the functions that allocate most, and
- * `--bin bench/protocols/batch-cost/yardstick/server.ts` measures the yardstick.
+ * `--bin bench/peers/bytes/yardstick/server.ts` measures the yardstick.
  */
 import { parseArgs } from 'node:util';
 import { selectByName } from '../../support/select.ts';

@@ -8,13 +8,19 @@ export function pem(name: string): string {
   return join(import.meta.dirname, `../../support/certificates/${name}.pem`);
 }
 
-export function securitySettings(): Record<string, string> {
+export function keystoreSettings(): Record<string, string> {
   const inline = (name: string): string => readFileSync(pem(name), 'utf8').replaceAll('\n', '\\n');
-  const modules = 'org.apache.kafka.common.security';
   return {
     'ssl.keystore.type': 'PEM',
     'ssl.keystore.key': inline('server-key'),
     'ssl.keystore.certificate.chain': inline('server'),
+  };
+}
+
+export function securitySettings(): Record<string, string> {
+  const modules = 'org.apache.kafka.common.security';
+  return {
+    ...keystoreSettings(),
     'sasl.enabled.mechanisms': Object.values(MECHANISMS).join(),
     'listener.name.sasl_ssl.plain.sasl.jaas.config': `${modules}.plain.PlainLoginModule required user_mirror="${PASSWORD}";`,
     'listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config': `${modules}.scram.ScramLoginModule required;`,

@@ -31,6 +31,8 @@ export interface ApacheKafkaOptions {
   readonly isQuick?: boolean;
   /** Adds a listener named `SASL_SSL` to a single node. `settings` must give its key and its mechanisms. */
   readonly saslTlsPort?: number;
+  /** Adds a listener named `SSL` to a single node. `settings` must give its key. */
+  readonly tlsPort?: number;
   /** Starts a single node of this release instead, with a ZooKeeper. */
   readonly release?: '2.8';
 }
@@ -81,7 +83,7 @@ function clusterId(): string {
 
 async function startMember(
   member: Member,
-  { settings = {}, isQuick = true, saslTlsPort, release }: ApacheKafkaOptions,
+  { settings = {}, isQuick = true, saslTlsPort, tlsPort, release }: ApacheKafkaOptions,
 ): Promise<ApacheKafka> {
   const jars = join(kafkaJars(release), '*');
   const dir = await mkdtemp(join(tmpdir(), 'robust-apache-kafka-'));
@@ -106,7 +108,9 @@ async function startMember(
   };
   try {
     await writeFile(log4j, LOG4J);
-    const roles = release ? zookeeperProperties(member, port) : kraftProperties(member, port, saslTlsPort);
+    const roles = release
+      ? zookeeperProperties(member, port)
+      : kraftProperties(member, port, { SASL_SSL: saslTlsPort, SSL: tlsPort });
     const all = Object.entries({ ...roles, ...commonProperties(dir), ...settings });
     await writeFile(file, all.map(([name, value]) => `${name}=${value}\n`).join(''));
     const alone = member.controllerPorts.length === 1 ? ['--standalone'] : [];
@@ -162,12 +166,12 @@ function zookeeperProperties({ id, controllerPorts }: Member, port: number): Rec
 function kraftProperties(
   { id, controllerPorts }: Member,
   port: number,
-  saslTlsPort?: number,
+  securePorts: Readonly<Record<string, number | undefined>>,
 ): Record<string, string | number> {
   const controllerPort = controllerPorts[id - 1];
   const voters = controllerPorts.map((each, at) => `${at + 1}@127.0.0.1:${each}`);
-  const secure = saslTlsPort === undefined ? '' : `,SASL_SSL://127.0.0.1:${saslTlsPort}`;
-  const listeners = `PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}${secure}`;
+  const secure = Object.entries(securePorts).flatMap(([name, at]) => (at ? [`${name}://127.0.0.1:${at}`] : []));
+  const listeners = [`PLAINTEXT://127.0.0.1:${port}`, `CONTROLLER://127.0.0.1:${controllerPort}`, ...secure].join();
   return {
     'process.roles': 'broker,controller',
     'node.id': id,
@@ -178,7 +182,7 @@ function kraftProperties(
     'advertised.listeners': listeners,
     'controller.listener.names': 'CONTROLLER',
     'inter.broker.listener.name': 'PLAINTEXT',
-    'listener.security.protocol.map': 'CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL',
+    'listener.security.protocol.map': 'CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,SSL:SSL',
   };
 }
 

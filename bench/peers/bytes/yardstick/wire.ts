@@ -1,10 +1,15 @@
 /** Kafka's non-flexible fields, without bounds checks or allocations. */
+
+/** Sends a response. Its bytes can be reused after `onSent`. */
+export type Answer = (response: Buffer, onSent?: () => void) => void;
+
 export class Reader {
   readonly bytes: Buffer;
-  at = 0;
+  at: number;
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, at: number) {
     this.bytes = bytes;
+    this.at = at;
   }
 
   skip(length: number): number {
@@ -34,8 +39,8 @@ export class Writer {
   readonly bytes: Buffer;
   at = 4;
 
-  constructor(correlationId: number, size: number) {
-    this.bytes = Buffer.allocUnsafe(size + 64);
+  constructor(correlationId: number, bytes: Buffer) {
+    this.bytes = bytes;
     this.int32(correlationId);
   }
 

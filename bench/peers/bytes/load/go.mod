@@ -1,0 +1,3 @@
+module thinload
+
+go 1.27
