@@ -263,7 +263,7 @@ export const CORE_SCHEMA: JsonSchema = {
         30_000,
         10,
       ),
-      recoverTimeoutMs: duration('How long an append waits for the recovery of a failed writer', 10_000),
+      recoverTimeoutMs: duration('How long an append waits for room in its engine, or for a writer to recover', 10_000),
       movesAtOnce: {
         type: 'integer',
         minimum: 1,

@@ -70,7 +70,7 @@ export interface StorageTuning {
   readonly eraseWithinMs?: number;
   /** Interval between rounds of retention, merging, compaction and moving. */
   readonly maintenanceIntervalMs: number;
-  /** How long an append waits for a failed writer to be recovered before it fails with outcome unknown. */
+  /** How long an append waits for room in its engine, or for a failed writer to be recovered, before it times out. */
   readonly recoverTimeoutMs: number;
   /** The maximum bytes of unsettled appends per shard. */
   readonly shardWindowBytes: number;

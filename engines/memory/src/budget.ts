@@ -52,8 +52,14 @@ export class Budget {
     return this.#used;
   }
 
+  /** For batches, which may need a new slab. */
   hasCapacity(bytes: number): boolean {
-    return this.#used + bytes + this.#headroom <= this.limit;
+    return this.fits(bytes + this.#headroom);
+  }
+
+  /** For an allocation of exactly this size. */
+  fits(bytes: number): boolean {
+    return this.#used + bytes <= this.limit;
   }
 
   allocate(bytes: number): void {

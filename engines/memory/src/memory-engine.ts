@@ -49,7 +49,8 @@ export class MemoryEngine implements StorageEngine {
 
   async create(id: string, options: CreateOptions): Promise<SegmentWriter> {
     this.#throwIfExists(id);
-    if (!this.#budget.hasCapacity(options.state.length)) throw this.#budget.full(id);
+    // a new writer needs no slab yet, and waits for its first in line with the others
+    if (!this.#budget.fits(options.state.length)) throw this.#budget.full(id);
     const segment = new Segment(options.base, options.state, this.#budget);
     const writer = new MemoryWriter(id, segment, this.#budget, this.#maxSegmentBytes);
     this.#entries.set(id, { segment, writer, epoch: options.epoch, uid: undefined });

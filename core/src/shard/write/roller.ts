@@ -1,3 +1,4 @@
+import { Backoff } from '../../runtime/async/backoff.ts';
 import { sleep } from '../../runtime/async/sleep.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { StorageError } from '../../runtime/errors.ts';
@@ -13,6 +14,8 @@ import type { OpenSegment } from './open-segment.ts';
 import { sealedRow } from './recovery.ts';
 
 const RETRY_MS = 200;
+/** Old segments usually make room within a few turns of the event loop. */
+const FIRST_BACKPRESSURE_RETRY_MS = 2;
 /** An engine may have to attempt a write to notice that it has space again. */
 const FULL_RETRY_MS = 5000;
 
@@ -26,6 +29,8 @@ export class Roller {
   #loggedErrorCode: string | undefined;
   /** How the engine last refused a segment for lack of space, and when, in monotonic ms. */
   #noSpace: { readonly error: StorageError; readonly at: number } | undefined;
+  /** Set while the engine refuses the next segment with BACKPRESSURE. */
+  #backoff: Backoff | undefined;
 
   constructor({ log, state, chain, dispatcher }: LogParts) {
     this.#log = log;
@@ -96,6 +101,7 @@ export class Roller {
     this.#dispatcher.startFrom(this.#log.committed);
     this.#state.open = open;
     this.#loggedErrorCode = undefined;
+    this.#backoff = undefined;
   }
 
   async #rollFailed(open: OpenSegment | undefined, error: unknown): Promise<void> {
@@ -112,6 +118,11 @@ export class Roller {
       if (!this.#state.is('stopped')) this.#state.enter('recovering');
       return;
     }
+    // appends wait for room for a segment, as they wait for a writer's credit
+    if (failure.code === 'BACKPRESSURE') {
+      this.#backoff ??= new Backoff(FIRST_BACKPRESSURE_RETRY_MS, RETRY_MS);
+      return await this.#retryAfter(this.#backoff.next(), failure);
+    }
     if (this.#loggedErrorCode !== failure.code)
       this.#log.environment.logger.warn({ shard: this.#log.where, err: error }, 'no segment could be opened');
     this.#loggedErrorCode = failure.code;
@@ -119,12 +130,15 @@ export class Roller {
       this.#dispatcher.isOutOfSpace = true;
       this.#noSpace ??= { error: failure, at: this.#log.environment.clock.monotonic() };
     }
-    if (failure.outcome === 'none') {
-      this.#dispatcher.queue.failWaiting(failure);
-    } else {
-      this.#dispatcher.timeOutOverdue(failure);
-      await sleep(this.#log.environment, RETRY_MS);
-    }
+    if (failure.outcome !== 'none') return await this.#retryAfter(RETRY_MS, failure);
+    this.#dispatcher.queue.failWaiting(failure);
+    if (this.#state.is('rolling')) this.#state.enter('ready');
+  }
+
+  /** The appends keep waiting, except those that are overdue. */
+  async #retryAfter(delayMs: number, failure: StorageError): Promise<void> {
+    this.#dispatcher.timeOutOverdue(failure);
+    await sleep(this.#log.environment, delayMs);
     if (this.#state.is('rolling')) this.#state.enter('ready');
   }
 }
