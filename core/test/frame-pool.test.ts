@@ -27,3 +27,34 @@ it('stays within its limit, keeping the most recently used buffers', () => {
   expect(pool.freeBytes).toBe(192 * KIB);
   expect(pool.take(150 * KIB).buffer).toBe(large.buffer);
 });
+
+it('keeps only what its room allows', () => {
+  let room = 1000 * KIB;
+  const pool = new FramePool(1000 * KIB, () => room);
+  for (const frame of [1, 2, 3].map(() => pool.take(64 * KIB))) pool.give(frame);
+  room = 130 * KIB;
+  pool.trim();
+  expect(pool.freeBytes).toBe(128 * KIB);
+  room = -1;
+  pool.give(pool.take(64 * KIB));
+  expect(pool.freeBytes).toBe(0);
+});
+
+it('drops the buffers that were not needed for five sweeps', () => {
+  const pool = new FramePool(1000 * KIB);
+  const [unused, used] = [pool.take(64 * KIB), pool.take(64 * KIB)];
+  for (const frame of [unused, used]) pool.give(frame);
+  const free = [1, 2, 3, 4, 5, 6].map(() => {
+    pool.give(pool.take(64 * KIB));
+    pool.sweep();
+    return pool.freeBytes / KIB;
+  });
+  expect(free).toEqual([128, 128, 128, 128, 64, 64]);
+  expect(pool.take(64 * KIB).buffer).toBe(used.buffer);
+});
+
+it('rounds a large buffer up by at most an eighth', () => {
+  const pool = new FramePool(0);
+  const sizes = [1024, 1025, 2049, 5000].map((kib) => pool.take(kib * KIB).buffer.byteLength / KIB);
+  expect(sizes).toEqual([1024, 1152, 2304, 5120]);
+});

@@ -29,7 +29,7 @@ import type { KafkaSettings } from './settings.ts';
 /** The size of the pool of reusable request buffers, enough for the in-flight batches of a few producers. */
 const FREE_FRAME_BYTES = 16 * 1024 * 1024;
 
-/** The interval of the shared timer that checks for idle and stalled connections. */
+/** The interval of the shared timer that checks for idle and stalled connections, and for idle buffers. */
 const SWEEP_MS = 1000;
 
 /** Opens the listeners and creates a connection for each accepted socket. */
@@ -47,6 +47,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
   const fetchSessionMemory = new MemoryShare('fetch sessions', Math.floor(config.maxResponseBytes / 4));
   registerPools(ctx.metrics, `brokers.${ctx.instance}`, {
     responses: { limit: config.maxResponseBytes, used: () => output.held },
+    'response-buffers': { used: () => output.pool.freeBytes },
     buffers: frames.memory,
     'read-ahead': readAhead.memory,
     'fetch-sessions': { limit: fetchSessionMemory.limit, used: () => fetchSessionMemory.used },
@@ -141,6 +142,8 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
       const now = ctx.clock.monotonic();
       // paced, because thousands of connections can time out together
       void new Pace(ctx.clock).map(open, ({ connection }) => connection.expire(now));
+      frames.sweep();
+      output.pool.sweep();
       scheduleSweep();
     });
   }

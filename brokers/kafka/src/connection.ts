@@ -14,16 +14,18 @@ import type { RequestHost, Slot } from './pending-request.ts';
 import { RecentFailures } from './produce/recent-failures.ts';
 import { PRODUCE_KEY, RequestDispatcher } from './request-dispatcher.ts';
 import { RequestOrder } from './request-order.ts';
+import type { ResponseBuffers } from './response-buffers.ts';
 import type { Endpoint, Services } from './services.ts';
 import { ShareSessions } from './share/share-session.ts';
 
 /** The socket operations that a connection needs. */
 export interface ConnectionPort {
   /**
-   * Sends the parts during this event loop turn. `heldBytes` are released from the output account once they are
-   * written. `isLast`: no other response can follow in this turn, so there is nothing to wait for.
+   * Sends the parts during this event loop turn. Once they are written, `heldBytes` are released from the output
+   * account and `buffers` are released. `isLast`: no other response can follow in this turn, so there is nothing to
+   * wait for.
    */
-  write(parts: readonly Uint8Array[], heldBytes: number, isLast: boolean): void;
+  write(parts: readonly Uint8Array[], heldBytes: number, isLast: boolean, buffers?: ResponseBuffers): void;
   /** Pauses or resumes reading from the socket. */
   setReading(reading: boolean): void;
   /** Closes the connection, after sending pending writes if `flush` is set. */
@@ -380,7 +382,9 @@ export class Connection implements Receiver {
       parts: NO_PARTS,
       requestBytes: this.#admittedBytes,
       records: 0,
+      recordBytes: 0,
       heldBytes: 0,
+      buffers: undefined,
       behind: undefined,
     };
     this.#admittedBytes = 0;
@@ -419,7 +423,7 @@ export class Connection implements Receiver {
       this.#slots.shift();
       this.#heldBytes -= next.heldBytes;
       const isLast = this.#slots.size === 0 && !this.#frames.partial;
-      if (next.parts.length > 0) this.#port.write(next.parts, next.heldBytes, isLast);
+      if (next.parts.length > 0) this.#port.write(next.parts, next.heldBytes, isLast, next.buffers);
     }
     this.#finishDrain();
     this.#pump();

@@ -1,3 +1,7 @@
+import { FramePool, MIN_POOLED_BYTES } from '@robustmq/core/internal/runtime';
+
+/** Enough for the responses and the read-ahead of a few fast consumers. */
+const MAX_FREE_BYTES = 64 * 1024 * 1024;
 /** The minimum fetch allowance, however much output is pending. */
 const MIN_FETCH_BYTES = 64 * 1024;
 
@@ -7,12 +11,19 @@ const MIN_FETCH_BYTES = 64 * 1024;
  * remaining capacity.
  */
 export class OutputAccount {
+  /** The memory that fetches read into. Its free buffers take only what the responses leave of the limit. */
+  readonly pool: FramePool;
   readonly #limit: number;
   #held = 0;
 
   constructor(limit: number) {
     this.#limit = limit;
+    this.pool = new FramePool(MAX_FREE_BYTES, () => limit - this.#held);
   }
+
+  /** Memory for a read from a store, which shares no buffer because it may outlive its request. */
+  readonly allocate = (bytes: number): Buffer =>
+    bytes < MIN_POOLED_BYTES ? Buffer.allocUnsafeSlow(bytes) : this.pool.take(bytes);
 
   get held(): number {
     return this.#held;
@@ -33,6 +44,7 @@ export class OutputAccount {
 
   hold(bytes: number): void {
     this.#held += bytes;
+    this.pool.trim();
   }
 
   release(bytes: number): void {

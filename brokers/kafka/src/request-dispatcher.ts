@@ -130,7 +130,7 @@ export class RequestDispatcher {
   /** Reports the throttle time to a client that is over its quota, and pauses its requests for that long. */
   #throttled({ slot, header }: PendingRequest, answer: Answer): Answer {
     if (!METERED_APIS.has(header.apiKey)) return answer;
-    const { heldBytes: bytesOut, records } = slot;
+    const { recordBytes: bytesOut, records } = slot;
     // the reserved memory can include overhead
     const bytesIn = Math.min(slot.requestBytes, slot.frame.length);
     const use = header.apiKey === PRODUCE_KEY ? { bytesIn, messagesIn: records } : { bytesOut, messagesOut: records };

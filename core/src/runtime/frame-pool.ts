@@ -6,21 +6,34 @@ const STEP_BYTES = 65_536;
 export const MIN_POOLED_BYTES = 8192;
 /** For frames below `STEP_BYTES`. */
 const SMALL_STEP_BYTES = 8192;
+/** Above this many steps, the step doubles with the size, so that large buffers have few sizes too. */
+const MAX_STEPS = 16;
+/** A free buffer is dropped by this many calls of `sweep`. */
+const MAX_IDLE_SWEEPS = 5;
 
 /**
- * Reuses the buffers of large requests. New buffers are faulted in page by page and trigger full V8 garbage
- * collections. Free buffers take at most `limitBytes`.
+ * Reuses the buffers of large requests and responses. New buffers are faulted in page by page and trigger full V8
+ * garbage collections. A buffer that is never returned is left to the garbage collector.
  */
 export class FramePool {
   readonly #limitBytes: number;
-  /** Ordered from least to most recently returned. */
-  readonly #free: Buffer[] = [];
+  readonly #roomBytes: () => number;
+  /** The free buffers, from least to most recently returned, each with the number of sweeps before its return. */
+  readonly #free = new Map<Buffer, number>();
+  /** The same buffers, in the same order. */
+  readonly #freeBySize = new Map<number, Buffer[]>();
   #freeBytes = 0;
+  #sweeps = 0;
   /** Buffers currently in use. */
   readonly #lent = new WeakSet<ArrayBufferLike>();
 
-  constructor(limitBytes: number) {
+  /**
+   * @param limitBytes what the free buffers may take
+   * @param roomBytes a further limit, for a pool that lives on the unused part of another
+   */
+  constructor(limitBytes: number, roomBytes: () => number = () => limitBytes) {
     this.#limitBytes = limitBytes;
+    this.#roomBytes = roomBytes;
   }
 
   /** The free buffers. Those in use are counted by their holders. */
@@ -34,28 +47,64 @@ export class FramePool {
 
   /** Returns an uninitialized buffer of this length. */
   take(bytes: number): Buffer {
-    const step = bytes < STEP_BYTES ? SMALL_STEP_BYTES : STEP_BYTES;
-    const size = Math.ceil(bytes / step) * step;
-    const at = this.#free.findLastIndex(({ length }) => length === size);
-    const memory = this.#free[at] ?? Buffer.allocUnsafeSlow(size);
-    if (at >= 0) {
-      this.#free.splice(at, 1);
-      this.#freeBytes -= size;
-    }
+    const size = sizeFor(bytes);
+    const free = this.#freeBySize.get(size)?.pop();
+    if (free !== undefined) this.#forget(free);
+    const memory = free ?? Buffer.allocUnsafeSlow(size);
     this.#lent.add(memory.buffer);
     return memory.subarray(0, bytes);
   }
 
+  /** Whether this is a view of a buffer that was taken from this pool and not returned. */
+  hasLent(view: Uint8Array): boolean {
+    return this.#lent.has(view.buffer);
+  }
+
   /**
-   * Returns a buffer to the pool. Nothing may read it afterwards, because the next request overwrites it. Foreign and
+   * Returns a buffer to the pool. Nothing may read it afterwards, because its next holder overwrites it. Foreign and
    * already returned buffers are ignored.
    */
-  give(frame: Uint8Array): void {
-    const memory = Buffer.from(frame.buffer);
-    if (!this.#lent.delete(frame.buffer) || memory.length > this.#limitBytes) return;
-    this.#free.push(memory);
+  give({ buffer }: Uint8Array): void {
+    if (!this.#lent.delete(buffer) || buffer.byteLength > this.#limitBytes) return;
+    const memory = Buffer.from(buffer);
+    this.#free.set(memory, this.#sweeps);
+    this.#freeBySize.getOrInsertComputed(memory.length, () => []).push(memory);
     this.#freeBytes += memory.length;
-    // evict the oldest first, which drops sizes that are no longer used
-    while (this.#freeBytes > this.#limitBytes) this.#freeBytes -= this.#free.shift()?.length ?? 0;
+    this.trim();
   }
+
+  /** Drops what exceeds the limits. The oldest go first, which drops sizes that are no longer used. */
+  trim(): void {
+    const limit = Math.max(0, Math.min(this.#limitBytes, this.#roomBytes()));
+    if (this.#freeBytes <= limit) return;
+    for (const oldest of this.#free.keys()) {
+      this.#dropOldest(oldest);
+      if (this.#freeBytes <= limit) return;
+    }
+  }
+
+  /** Drops the buffers that have not been needed for a while. Call it about once a second. */
+  sweep(): void {
+    this.#sweeps++;
+    for (const [oldest, since] of this.#free) {
+      if (this.#sweeps - since < MAX_IDLE_SWEEPS) return;
+      this.#dropOldest(oldest);
+    }
+  }
+
+  #dropOldest(oldest: Buffer): void {
+    this.#freeBySize.get(oldest.length)?.shift();
+    this.#forget(oldest);
+  }
+
+  #forget(memory: Buffer): void {
+    this.#free.delete(memory);
+    this.#freeBytes -= memory.length;
+  }
+}
+
+function sizeFor(bytes: number): number {
+  let step = bytes < STEP_BYTES ? SMALL_STEP_BYTES : STEP_BYTES;
+  while (bytes > MAX_STEPS * step) step *= 2;
+  return Math.ceil(bytes / step) * step;
 }

@@ -6,6 +6,7 @@ import type { OffsetResets } from '../groups/offset-resets.ts';
 import type { InstanceMix } from '../instance-mix.ts';
 import type { RecentFailures } from '../produce/recent-failures.ts';
 import type { OrderedStep } from '../request-order.ts';
+import type { ResponseBuffers } from '../response-buffers.ts';
 import type { ApiSchema, MessageTable, RequestOf, ResponseOf } from '../schema/table.ts';
 import type { Endpoint, Services } from '../services.ts';
 import type { ShareSessions } from '../share/share-session.ts';
@@ -59,6 +60,8 @@ export interface RequestContext extends ConnectionContext {
   inOrder(prepared: Promise<unknown> | undefined, step: OrderedStep): void;
   /** Accounts for record bytes in the response. They are released once they have left the process. */
   holdOutput(bytes: number): void;
+  /** The pooled memory of the response. Call `holdOutput` after adding to it. */
+  readonly buffers: ResponseBuffers;
   /** Counts produced or fetched records for quotas. */
   countRecords(records: number): void;
   /**

@@ -3,6 +3,7 @@ import { forEachBatch, type Isolation, type Shard, type ShardRead } from '@robus
 import type { Allocate } from '@robustmq/core/internal/engine';
 import { readRecent } from '@robustmq/core/internal/shard';
 import type { RequestContext } from '../api/api.ts';
+import type { Services } from '../services.ts';
 import { checkKnownEpochs } from './fetch-epochs.ts';
 import { mustRespond, type PartitionFetch } from './partition-fetch.ts';
 
@@ -48,8 +49,14 @@ export function readFromMemory(
   const read = readRecent(shard, one.from, maxBytes, round.isolation, round.allocate);
   if (read === undefined || !checkKnownEpochs(one, shard, read.offsets)) return false;
   one.isLate = false;
+  one.isInMemory = true;
   if (!mustRespond(one) && fits(read, round)) addRead(context, one, shard, round, read, read);
   return true;
+}
+
+/** The memory for a read from a store. A filter copies what it keeps, so its reads would only drain the pool. */
+export function allocatorFor({ filtered }: PartitionFetch, { output }: Services): Allocate | undefined {
+  return filtered === undefined ? output.allocate : undefined;
 }
 
 export function fits({ bytes }: ShardRead, { limit, read, earlier }: ReadRound): boolean {
@@ -66,6 +73,7 @@ export function addRead(
   { chunks, aborted, bytes }: Pick<ShardRead, 'aborted' | 'bytes'> & { readonly chunks: Uint8Array[] },
 ): void {
   context.fetches.served(shard, one.asked.currentLeaderEpoch, read.offsets.epoch);
+  for (const chunk of chunks) context.buffers.adopt(chunk);
   if (one.chunks.length === 0) one.chunks = chunks;
   // no spread: the chunks may exceed the argument limit of a call
   else for (const chunk of chunks) one.chunks.push(chunk);

@@ -1,5 +1,6 @@
 import type { Steps } from '@robustmq/broker-common/internal/net';
 import type { Topic } from '@robustmq/core';
+import type { Allocate } from '@robustmq/core/internal/engine';
 import type { RequestContext } from '../api/api.ts';
 import { forEachPaced } from '../api/for-each-paced.ts';
 import { isFailure, shardFor } from '../api/partition.ts';
@@ -34,6 +35,7 @@ export class Collector {
   readonly #watch: PartitionSet['watch'];
   readonly #limit: number;
   readonly #since: number;
+  readonly #allocate: Allocate;
   /** The partitions of the current round. Between rounds, those that are read again without being woken. */
   #positions = this.visited;
   #count = 0;
@@ -50,6 +52,9 @@ export class Collector {
     this.#watch = watch;
     this.#limit = Math.min(Math.max(1, Math.min(request.maxBytes, settings.maxFetchBytes)), output.allowance());
     this.#since = clock.monotonic();
+    // a slice of Node's pool keeps the whole pool buffer, so only a response that leaves at once may use it
+    const allocateFirst = request.minBytes <= 1 ? Buffer.allocUnsafe : Buffer.allocUnsafeSlow;
+    this.#allocate = (bytes) => context.buffers.allocate(allocateFirst, bytes);
   }
 
   *collect(beforeWait: () => void): Steps {
@@ -91,8 +96,7 @@ export class Collector {
       until: this.#readUntil,
       isolation: isolationOf(this.#request),
       earlier: this.#total,
-      // a slice of Node's pool keeps the whole pool buffer, so only a response that leaves at once may use it
-      allocate: this.#request.minBytes <= 1 ? Buffer.allocUnsafe : Buffer.allocUnsafeSlow,
+      allocate: this.#allocate,
       read: 0,
       kept: 0,
       near: [],
@@ -158,6 +162,7 @@ function newPartitionFetch(
     from: filtered?.from ?? asked.fetchOffset,
     bytes: 0,
     isLate: false,
+    isInMemory: false,
     offsets: undefined,
     failed: isRefused ? target : outOfRange,
     diverging: undefined,

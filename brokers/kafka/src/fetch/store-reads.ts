@@ -1,10 +1,10 @@
 /** Reads the partitions of a Fetch request that memory cannot serve. */
 import { type Isolation, isStorageError, type Shard, type ShardRead } from '@robustmq/core';
-import { instanceAt, offsetsIfOpen } from '@robustmq/core/internal/shard';
+import { instanceAt, offsetsIfOpen, readInto } from '@robustmq/core/internal/shard';
 import type { RequestContext } from '../api/api.ts';
 import type { FilteredRead } from '../filtered/filtered-read.ts';
 import { failureOf, isStoreDown } from '../storage-errors.ts';
-import { addRead, bytesLeft, fits, type ReadRound, readFromMemory, STEP_BYTES_LOG } from './add-read.ts';
+import { addRead, allocatorFor, bytesLeft, fits, type ReadRound, readFromMemory, STEP_BYTES_LOG } from './add-read.ts';
 import { checkDivergence, checkEpochs, checkKnownEpochs } from './fetch-epochs.ts';
 import { checkLeaderEpoch } from './leader-epoch.ts';
 import { mustRespond, type PartitionFetch } from './partition-fetch.ts';
@@ -41,7 +41,7 @@ export async function readFromStores(ordered: (PartitionFetch | undefined)[], ro
       const options = { maxBytes, isolation };
       const read = await (isMixed
         ? readUnlessLate(context, one, shard, options)
-        : readWithin(context, shard, one.from, options));
+        : readWithin(context, one, shard, options));
       if (read === undefined) continue;
       if (!checkKnownEpochs(one, shard, read.offsets)) await checkDivergence(one, shard, read.offsets);
       if (mustRespond(one) || (read.bytes === 0 && read.next <= one.from)) continue;
@@ -75,6 +75,7 @@ function readAhead(
   round: ReadRound,
 ): number {
   const { context, isolation } = round;
+  const { services } = context;
   const left = bytesLeft(round);
   const share = Math.max(MIN_READ_AHEAD_BYTES, lastBytes, Math.floor(left / Math.max(1, ordered.length - next)));
   const end = Math.min(ordered.length, next + Math.min(MAX_AHEAD, Math.floor(left / share)));
@@ -84,7 +85,8 @@ function readAhead(
     const maxBytes = Math.min(share, one.asked.partitionMaxBytes - one.bytes);
     if (maxBytes <= 0) continue;
     if (readFromMemory(context, one, one.shard, round, share)) ordered[at] = undefined;
-    else if (!context.services.readAhead.begin(one.shard, one.from, { maxBytes, isolation })) return at;
+    else if (!services.readAhead.begin(one.shard, one.from, { maxBytes, isolation }, allocatorFor(one, services)))
+      return at;
   }
   return Math.max(end, started);
 }
@@ -147,12 +149,11 @@ async function readUnlessLate(
   shard: Shard,
   options: { readonly maxBytes: number; readonly isolation: Isolation },
 ): Promise<ShardRead | undefined> {
-  const { from } = one;
-  const start = (): Promise<ShardRead> => readWithin(context, shard, from, options);
+  const start = (): Promise<ShardRead> => readWithin(context, one, shard, options);
   one.isLate = false;
   if (!needsStore(one)) return start();
   const read = await context.instances.lateReads
-    .read(`${instanceAt(shard, from)} ${options.isolation}`, one, start)
+    .read(`${instanceAt(shard, one.from)} ${options.isolation}`, one, start)
     .catch((error: unknown) => (isStoreDown(error) ? undefined : Promise.reject(error)));
   const offsets = offsetsIfOpen(shard);
   one.isLate = read === undefined;
@@ -171,16 +172,22 @@ export function needsStore({ shard, from }: PartitionFetch): boolean {
  * free capacity.
  */
 async function readWithin(
-  { services: { output, readAhead }, signal }: RequestContext,
+  { services, signal }: RequestContext,
+  one: PartitionFetch,
   shard: Shard,
-  from: number,
   options: { readonly maxBytes: number; readonly isolation: Isolation },
 ): Promise<ShardRead> {
+  const { output, readAhead } = services;
+  const { from } = one;
+  const { isolation } = options;
   const maxBytes = Math.min(options.maxBytes, output.allowance());
   output.hold(maxBytes);
   try {
-    const ahead = readAhead.take(shard, from, { maxBytes, isolation: options.isolation });
-    return (ahead && (await ahead)) ?? (await shard.read(from, { maxBytes, isolation: options.isolation, signal }));
+    const ahead = readAhead.take(shard, from, { maxBytes, isolation });
+    return (
+      (ahead && (await ahead)) ??
+      (await readInto(shard, from, { maxBytes, isolation, signal }, allocatorFor(one, services)))
+    );
   } finally {
     output.release(maxBytes);
   }

@@ -1,10 +1,12 @@
 import type { Socket } from 'node:net';
 import { readDirectly } from '@robustmq/core/internal/runtime';
 import type { Connection, ConnectionPort } from '../connection.ts';
+import type { ResponseBuffers } from '../response-buffers.ts';
 import type { Services } from '../services.ts';
 import type { Flushable, TurnWriter } from './turn-writer.ts';
 
 const NO_BYTES = Buffer.alloc(0);
+const NO_BUFFERS: readonly ResponseBuffers[] = [];
 
 /** Adapts a TCP socket for a connection. Responses that are ready together share a write. Unread output is bounded. */
 export class SocketPort implements ConnectionPort, Flushable {
@@ -15,6 +17,7 @@ export class SocketPort implements ConnectionPort, Flushable {
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   #queuedHeld = 0;
+  #queuedBuffers = NO_BUFFERS;
   /** Bytes that were passed to the socket and are still held in the output account. */
   #sentHeld = 0;
   #full = false;
@@ -40,12 +43,13 @@ export class SocketPort implements ConnectionPort, Flushable {
       });
   }
 
-  write(parts: readonly Uint8Array[], heldBytes: number, isLast: boolean): void {
+  write(parts: readonly Uint8Array[], heldBytes: number, isLast: boolean, buffers?: ResponseBuffers): void {
     const isFirst = this.#queue.length === 0;
     if (isFirst) this.#queue = parts.slice();
     else for (const part of parts) this.#queue.push(part);
     for (const part of parts) this.#queuedBytes += part.length;
     this.#queuedHeld += heldBytes;
+    if (buffers !== undefined && buffers.bytes > 0) this.#queuedBuffers = [...this.#queuedBuffers, buffers];
     // check immediately, because one turn can queue a hundred responses
     this.#checkFull();
     if (isFirst && isLast) this.flush();
@@ -66,7 +70,9 @@ export class SocketPort implements ConnectionPort, Flushable {
   flush(): void {
     const parts = this.#queue;
     const [bytes, held] = [this.#queuedBytes, this.#queuedHeld];
+    const buffers = this.#queuedBuffers;
     this.#queue = [];
+    this.#queuedBuffers = NO_BUFFERS;
     this.#queuedBytes = 0;
     this.#queuedHeld = 0;
     this.#sentHeld += held;
@@ -79,14 +85,18 @@ export class SocketPort implements ConnectionPort, Flushable {
     for (const part of parts) this.#socket.write(part);
     this.#socket.uncork();
     // the kernel usually takes everything at once, and a callback costs more than the write
-    if (this.#socket.writableLength === 0) this.#release(held);
-    else if (held > 0) this.#socket.write(NO_BYTES, this.#written.bind(this, held));
+    if (this.#socket.writableLength === 0) this.#written(held, buffers);
+    else if (held > 0) this.#socket.write(NO_BYTES, this.#written.bind(this, held, buffers));
     if (this.#ending) this.#end();
     else if (this.#full && !this.#socket.writableNeedDrain) this.#drained();
   }
 
-  #written(held: number, error?: Error | null): void {
-    if (error == null) this.#release(held);
+  /** Writes complete in order, so the socket refers to none of these buffers any more. */
+  #written(held: number, buffers: readonly ResponseBuffers[], error?: Error | null): void {
+    if (error != null) return;
+    this.#release(held);
+    // a destroyed socket reports writes that it has not finished
+    if (!this.#socket.destroyed) for (const one of buffers) one.release();
   }
 
   #checkFull(): void {
@@ -124,5 +134,6 @@ export class SocketPort implements ConnectionPort, Flushable {
     this.#queuedHeld = 0;
     this.#queuedBytes = 0;
     this.#queue = [];
+    this.#queuedBuffers = NO_BUFFERS;
   }
 }

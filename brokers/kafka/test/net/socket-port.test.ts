@@ -3,6 +3,7 @@ import { Duplex } from 'node:stream';
 import { expect, it } from 'vitest';
 import { SocketPort } from '../../src/net/socket-port.ts';
 import { TurnWriter } from '../../src/net/turn-writer.ts';
+import { ResponseBuffers } from '../../src/response-buffers.ts';
 import { CoreClient, settled } from '../support/core-client.ts';
 
 /** A socket that records the number of chunks in each write. On a real socket, each write would be a system call. */
@@ -54,4 +55,46 @@ it('record bytes are held until they are written or the socket closes', async ()
   port.write([Buffer.alloc(70)], 70);
   await settled();
   expect(services.output.held).toBe(0);
+});
+
+/** A port with a response in pooled memory, on a socket that completes a write only when the test says so. */
+function stalledResponse(settings = {}) {
+  const { services } = new CoreClient({ settings });
+  const { output } = services;
+  const pending = [];
+  const socket = new Duplex({ read() {}, write: (_chunk, _encoding, done) => pending.push(done) });
+  const buffers = new ResponseBuffers(output.pool);
+  const records = buffers.allocate(Buffer.allocUnsafe, 65_536);
+  buffers.adopt(records);
+  output.hold(records.length);
+  new SocketPort(socket, services, new TurnWriter()).write([records], records.length, true, buffers);
+  const complete = async () => {
+    while (pending.length > 0) pending.shift()();
+    await settled();
+  };
+  return { output, socket, complete };
+}
+
+it('the buffers of a response return to the pool once the socket has written it', async () => {
+  const { output, complete } = stalledResponse();
+  await settled();
+  expect([output.held, output.pool.freeBytes]).toEqual([65_536, 0]);
+  await complete();
+  expect([output.held, output.pool.freeBytes]).toEqual([0, 65_536]);
+});
+
+it('the buffers of a response do not return from a destroyed socket', async () => {
+  const { output, socket, complete } = stalledResponse();
+  socket.destroy();
+  await complete();
+  expect(output.pool.freeBytes).toBe(0);
+});
+
+it('free buffers give way to responses, so that both stay within `maxResponseBytes`', async () => {
+  const { output, complete } = stalledResponse({ maxResponseBytes: 100_000 });
+  await complete();
+  output.hold(30_000);
+  expect(output.pool.freeBytes).toBe(65_536);
+  output.hold(10_000);
+  expect(output.pool.freeBytes).toBe(0);
 });
