@@ -1,6 +1,8 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLogger } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { relievePressure } from '../../src/shard/upkeep/pressure.ts';
 import { batch, openMemoryInstance, openNode, shardOf } from './harness.ts';
 
 const MiB = 1024 * 1024;
@@ -63,4 +65,44 @@ test.each(WAITS)('a node that stops refuses an append that waits for %s', async 
   await vi.waitUntil(() => create.mock.calls.length > 0, 10_000);
   await storage.drain();
   expect(await outcome).toMatchObject({ code: 'CLOSED', outcome: 'none' });
+});
+
+/** 64 shards, each with one record in its open segment. */
+async function openWideTopic(storage) {
+  const topic = await storage.createTopic('wide', { overrides: { shards: 64 } });
+  const shards = Array.from({ length: 64 }, (_, index) => storage.shard(topic, index));
+  await Promise.all(shards.map((shard) => shard.append([batch(['a'])])));
+  return shards.map(({ log }) => log);
+}
+
+/** Reports pressure until `count` records have been dropped. */
+function evict(logs, count: number): Promise<void> {
+  const health = {
+    get status() {
+      return logs.reduce((sum, { logStart }) => sum + logStart, 0) < count ? 'pressure' : 'ok';
+    },
+  };
+  return relievePressure({ name: 'memory', health }, logs);
+}
+
+test('the segments of many shards are sealed and dropped together, a sixteenth of them at a time', async () => {
+  const logs = await openWideTopic((await openSmallNode()).storage);
+  await evict(logs, 1);
+  expect(logs.filter(({ logStart }) => logStart > 0)).toHaveLength(4);
+  expect(logs.filter(({ open }) => open !== undefined)).toHaveLength(60);
+});
+
+test("no segment is dropped along with a shard's oldest while that shard has an older one", async () => {
+  const { storage } = await openSmallNode();
+  const old = await shardOf(storage, 'old');
+  for (const value of ['a', 'b', 'c']) {
+    await old.append([batch([value])]);
+    await old.log.rollNow();
+  }
+  await sleep(5); // segments are dated in whole milliseconds
+  const logs = await openWideTopic(storage);
+  await Promise.all(logs.map((log) => log.rollNow()));
+  await evict([...logs, old.log], 2);
+  expect(old.log.logStart).toBe(2);
+  expect(logs.filter(({ logStart }) => logStart > 0)).toHaveLength(0);
 });

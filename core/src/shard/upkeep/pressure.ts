@@ -11,22 +11,30 @@ import { dropLocalCopy, dropOldest } from './retention.ts';
 const MAX_DROPS = 1000;
 /** Held segments are spared up to this share of the data, so that a stalled reader leaves room for other topics. */
 const MAX_HELD_SHARE = 0.5;
+/**
+ * Each seal and drop waits for Meta, so small segments of many shards go together, or producers would time out. A step
+ * takes this share of the candidates' bytes, and at least one segment.
+ */
+const STEP_SHARE = 1 / 16;
 
 /**
  * Frees space on an instance that reports pressure by dropping its oldest sealed segments, preferably those without
- * a hold. If it has none, the largest open segment is sealed first. A full instance loses only local copies.
+ * a hold. If it has none, the largest open segments are sealed first. A full instance loses only local copies.
  */
 export async function relievePressure(instance: EngineInstance, all: Iterable<ShardLog>): Promise<void> {
   const logs = [...all].filter((log) => log.phase !== 'stopped');
   if (instance.health.status === 'full') await dropCopies(logs, instance.name);
-  const nextLog = evictionOrder(logs, instance.name);
-  for (let drops = 0; instance.health.status === 'pressure' && drops < MAX_DROPS; drops++) {
-    const log = nextLog();
-    const largest = log === undefined ? logWithLargestOpenSegment(logs, instance.name) : undefined;
-    if (log === undefined && largest === undefined) return;
+  const nextDrops = evictionOrder(logs, instance.name);
+  /** What the previous step has sealed, which the next one may drop at once. */
+  let sealedBytes = 0;
+  for (let drops = 0; instance.health.status === 'pressure' && drops < MAX_DROPS;) {
+    const sealed = nextDrops(sealedBytes);
+    const step = sealed.length > 0 ? sealed : stepOf(largestOpenSegments(logs, instance.name));
+    if (step.length === 0) return;
+    drops += step.length;
+    sealedBytes = step === sealed ? 0 : bytesOf(step);
     try {
-      if (log !== undefined) await dropOldest(log, instance.name);
-      else await largest?.rollNow();
+      await Promise.all(step.map(({ log }) => (step === sealed ? dropOldest(log, instance.name) : log.rollNow())));
     } catch (error) {
       if (isStorageError(error, 'CLOSED', 'NOT_OWNER')) return;
       throw error;
@@ -44,40 +52,71 @@ async function dropCopies(logs: readonly ShardLog[], instance: string): Promise<
     }
 }
 
+/** @param isNext ends the step early if it returns false */
+function stepOf<T extends Sized>(
+  candidates: readonly T[],
+  minBytes = 0,
+  isNext?: (candidate: T, step: readonly T[]) => boolean,
+): T[] {
+  let left = Math.max(minBytes, STEP_SHARE * bytesOf(candidates));
+  const step: T[] = [];
+  for (const candidate of candidates) {
+    if (step.length > 0 && (left <= 0 || isNext?.(candidate, step) === false)) break;
+    step.push(candidate);
+    left -= candidate.bytes;
+  }
+  return step;
+}
+
+function bytesOf(segments: readonly Sized[]): number {
+  return segments.reduce((sum, { bytes }) => sum + bytes, 0);
+}
+
 /**
- * Returns a function that names the log to drop from next. The held share takes a scan of all segments, so a
+ * Returns a function that names the segments to drop next. The held share takes a scan of all segments, so a
  * decision to spare lasts while there are other segments to drop. A held segment is dropped only after a new scan.
  */
-function evictionOrder(logs: readonly ShardLog[], instance: string): () => ShardLog | undefined {
+function evictionOrder(logs: readonly ShardLog[], instance: string): (minBytes: number) => Candidate[] {
   let isSparing = false;
-  const oldestUnheld = (): ShardLog | undefined => oldestSegment(logs, instance, isHeld)?.log;
-  return () => {
-    const unheld = isSparing ? oldestUnheld() : undefined;
-    if (unheld !== undefined) return unheld;
-    const oldest = oldestSegment(logs, instance);
-    isSparing = oldest !== undefined && isHeld(oldest) && heldShare(logs, instance) <= MAX_HELD_SHARE;
-    return isSparing ? oldestUnheld() : oldest?.log;
+  return (minBytes) => {
+    const all = oldestSegments(logs, instance);
+    const unheld = (): Candidate[] => all.filter((candidate) => !isHeld(candidate));
+    const spared = isSparing ? unheld() : [];
+    if (spared.length > 0) return stepOf(spared, minBytes, isOlderThanSuccessors);
+    const isOldestHeld = all[0] !== undefined && isHeld(all[0]);
+    isSparing = isOldestHeld && heldShare(logs, instance) <= MAX_HELD_SHARE;
+    if (isSparing) return stepOf(unheld(), minBytes, isOlderThanSuccessors);
+    return stepOf(all, minBytes, (next, step) => (isOldestHeld || !isHeld(next)) && isOlderThanSuccessors(next, step));
   };
 }
 
-interface Candidate {
-  readonly log: ShardLog;
-  readonly row: SegmentRow;
+/** A step takes one segment from a shard, so it must end where that shard's next segment is the oldest. */
+function isOlderThanSuccessors({ row }: Candidate, step: readonly Candidate[]): boolean {
+  return step.every(({ successor }) => successor === undefined || row.appendMaxTs <= successor.appendMaxTs);
 }
 
-function oldestSegment(
-  logs: readonly ShardLog[],
-  instance: string,
-  isSpared?: (candidate: Candidate) => boolean,
-): Candidate | undefined {
-  let found: Candidate | undefined;
+interface Sized {
+  readonly log: ShardLog;
+  readonly bytes: number;
+}
+
+interface Candidate extends Sized {
+  readonly row: SegmentRow;
+  readonly successor: SegmentRow | undefined;
+}
+
+/** The first segment of each shard, oldest first. */
+function oldestSegments(logs: readonly ShardLog[], instance: string): Candidate[] {
+  const found: Candidate[] = [];
   const isOnInstance = (row: SegmentRow) => row.instance === instance && (row.state === 'SEALED' || isSpareCopy(row));
   for (const log of logs) {
     const row = log.deleting.find(isOnInstance) ?? log.rows.find(isOnInstance);
-    if (row === undefined || row.appendMaxTs >= (found?.row.appendMaxTs ?? Number.POSITIVE_INFINITY)) continue;
-    if (!isSpared?.({ log, row })) found = { log, row };
+    if (row === undefined) continue;
+    const isSuccessor = (other: SegmentRow): boolean => other !== row && isOnInstance(other);
+    const successor = log.deleting.find(isSuccessor) ?? log.rows.find(isSuccessor);
+    found.push({ log, bytes: row.bytes, row, successor });
   }
-  return found;
+  return found.sort((a, b) => a.row.appendMaxTs - b.row.appendMaxTs);
 }
 
 function isHeld({ log, row }: Candidate): boolean {
@@ -99,9 +138,9 @@ function heldShare(logs: readonly ShardLog[], instance: string): number {
   return heldBytes / Math.max(1, bytes);
 }
 
-function logWithLargestOpenSegment(logs: readonly ShardLog[], instance: string): ShardLog | undefined {
-  let found: ShardLog | undefined;
-  for (const log of logs)
-    if (log.open?.row.instance === instance && log.open.stats.bytes > (found?.open?.stats.bytes ?? 0)) found = log;
-  return found;
+function largestOpenSegments(logs: readonly ShardLog[], instance: string): Sized[] {
+  return logs
+    .map((log) => ({ log, bytes: log.open?.row.instance === instance ? log.open.stats.bytes : 0 }))
+    .filter(({ bytes }) => bytes > 0)
+    .sort((a, b) => b.bytes - a.bytes);
 }
