@@ -2,7 +2,7 @@ import type { Principal } from './access.ts';
 
 export interface HttpRoute {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
-  /** Relative to `/api/`. `{name}` matches one path segment. */
+  /** Begins with `/api/`, as in `/api/stomp/queues/{name}`. `{name}` matches one path segment. */
   readonly path: string;
   readonly summary: string;
   /** The client is already authenticated. The handler must check its permissions. */

@@ -25,6 +25,9 @@ export interface Sample {
 /** How long a scrape runs before yielding to the event loop: some families visit every shard. */
 const TIME_SLICE_MS = 2;
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
+/** Prometheus rejects the whole page for one other name. */
+const METRIC_NAME = /^[a-zA-Z_:][\w:]*$/;
+const LABEL_NAME = /^[a-zA-Z_]\w*$/;
 
 /**
  * Implements core's metrics on the Prometheus client library. Hot paths update plain fields, which the library reads
@@ -35,7 +38,7 @@ export class PrometheusMetrics implements Metrics {
   readonly #families = new Map<string, Family>();
   readonly #refreshes: (() => Promise<void>)[] = [];
   /** By the name of the metric. */
-  readonly #clashes = new Map<string, RobustError>();
+  readonly #refusals = new Map<string, RobustError>();
   readonly #clock: Clock;
   readonly #logger: Logger;
 
@@ -60,12 +63,12 @@ export class PrometheusMetrics implements Metrics {
   }
 
   /**
-   * Registering a metric that clashes does not throw, because it may happen while a request is served. The clash is
-   * logged, and the later of the two is not exported.
-   * @throws PLUGIN_NAME_CLASH if that has happened
+   * Registering a metric that clashes or has an invalid name does not throw, because it may happen while a request is
+   * served. That is logged, and the metric is not exported.
+   * @throws PLUGIN_NAME_CLASH or PLUGIN_INVALID if that has happened
    */
   refuseClashes(): void {
-    const [first] = this.#clashes.values();
+    const [first] = this.#refusals.values();
     if (first !== undefined) throw first;
   }
 
@@ -153,6 +156,12 @@ export class PrometheusMetrics implements Metrics {
 
   #series<S extends Series>(wanted: Declaration, labels: Labels, make: () => S): S {
     const { name, type } = wanted;
+    const invalid = [name, ...Object.keys(labels)].find((word, at) => !(at === 0 ? METRIC_NAME : LABEL_NAME).test(word));
+    if (invalid !== undefined) {
+      const message = `the metric ${name} of ${wanted.plugIn ?? 'the server'} uses the invalid name ${JSON.stringify(invalid)}`;
+      this.#refuse(name, 'PLUGIN_INVALID', message, 'Names of metrics and labels have letters, digits and underscores');
+      return make();
+    }
     const key = JSON.stringify(Object.entries(labels).toSorted());
     const other = this.#clashOf(wanted, key);
     if (other !== undefined) {
@@ -184,11 +193,15 @@ export class PrometheusMetrics implements Metrics {
   }
 
   #reportClash({ name, plugIn }: Declaration, other: Pick<Declaration, 'plugIn'>): void {
-    if (this.#clashes.has(name)) return;
     const message = `the metric ${name} is registered by both ${other.plugIn ?? 'the server'} and ${plugIn ?? 'the server'}`;
     const hint = 'The plug-in must rename its metric. Upgrade it, or remove it from the configuration';
-    this.#clashes.set(name, new RobustError('PLUGIN_NAME_CLASH', message, { hint }));
-    this.#logger.error({ code: 'PLUGIN_NAME_CLASH', hint }, message);
+    this.#refuse(name, 'PLUGIN_NAME_CLASH', message, hint);
+  }
+
+  #refuse(name: string, code: 'PLUGIN_NAME_CLASH' | 'PLUGIN_INVALID', message: string, hint: string): void {
+    if (this.#refusals.has(name)) return;
+    this.#refusals.set(name, new RobustError(code, message, { hint }));
+    this.#logger.error({ code, hint }, message);
   }
 
   #register(declaration: Declaration): Family {

@@ -1,6 +1,8 @@
 /** The routes of the admin port. It refuses a plug-in's route that would share requests with another route. */
 import { type Broker, type HttpRoute, RobustError } from '@robustmq/core';
 
+const REACHABLE_PATH = /^\/api(\/[^/?#]+)+$/;
+
 interface Pattern {
   readonly method: string;
   /** A segment in braces matches any segment. */
@@ -20,11 +22,12 @@ export class RouteTable {
 
   /**
    * Instances of the same broker have the same routes, and the first one answers.
-   * @throws PLUGIN_NAME_CLASH
+   * @throws PLUGIN_NAME_CLASH, PLUGIN_INVALID
    */
   add(running: Broker, plugIn: string | undefined): void {
     const known = [...this.admin.map((route) => ({ route, plugIn: undefined })), ...this.ofBrokers()];
     for (const route of running.routes ?? []) {
+      if (plugIn !== undefined && !REACHABLE_PATH.test(route.path)) throw unreachableError(route, plugIn);
       const other = known.find((one) => one.plugIn !== plugIn && overlap(route, one.route));
       if (other !== undefined) throw clashError({ route, plugIn }, other);
     }
@@ -54,6 +57,12 @@ function everySegment(one: Pattern, other: Pattern, fit: (a: string, b: string) 
   if (one.method !== other.method) return false;
   const [a, b] = [one.path.split('/'), other.path.split('/')];
   return a.length === b.length && a.every((segment, i) => fit(segment, b[i] ?? ''));
+}
+
+function unreachableError({ method, path }: Pattern, plugIn: string): RobustError {
+  return new RobustError('PLUGIN_INVALID', `no request can reach the route ${method} ${path} of ${plugIn}`, {
+    hint: 'A path begins with /api/, and has no query, empty segment or final slash',
+  });
 }
 
 function clashError(added: Owned<Pattern>, known: Owned<Pattern>): RobustError {

@@ -39,3 +39,13 @@ test('a plug-in shares a family with other labels, and a series that the same li
   expect(() => metrics.refuseClashes()).not.toThrow();
   expect(await samplesOf(metrics)).toEqual(['robust_x{instance="a"} 2', 'robust_x{instance="b"} 5']);
 });
+
+test.each([
+  ['robust_my-board', {}],
+  ['robust_board', { 'queue name': 'a' }],
+])('a metric with an invalid name is refused, and the page stays valid: %s %j', async (name, labels) => {
+  const metrics = new PrometheusMetrics();
+  metrics.of(BOARD).counter(name, 'Own', labels).value++;
+  expect(() => metrics.refuseClashes()).toThrow(/of the broker board uses the invalid name/);
+  expect(await samplesOf(metrics)).toEqual([]);
+});
