@@ -127,7 +127,9 @@ export class NodeFormat {
     const revision = await raiseFormat(this.#options, FORMAT, guards);
     if (revision === undefined) return;
     this.#row?.take('', { format: FORMAT }, revision);
-    this.#options.logger.debug({ format: FORMAT }, 'the format has risen');
+    // a node on its own raises it with its first start, which is no news
+    const level = this.#others.size === 0 ? 'debug' : 'info';
+    this.#options.logger[level]({ format: FORMAT }, 'the format has risen: nodes of the previous release cannot return');
   }
 
   /**
