@@ -46,6 +46,13 @@ export function parseArguments(command: Command, words: readonly string[]): Pars
       continue;
     }
     if (value === undefined) throw usage(command, `--${name} needs a value: --${name} ${flag.value}`);
+    // an unset variable leaves no word, and the flag would swallow one such as --dry-run
+    if (!inlineValue && isFlagWord(value, flags))
+      throw usage(
+        command,
+        `--${name} needs a value, but another flag follows it`,
+        `If that is the value, write --${name}=${flag.value}`,
+      );
     const before = given.get(name);
     if (before !== undefined && flag.repeatable !== true) throw usage(command, `--${name} is given twice`);
     given.set(name, [...(before ?? []), value]);
@@ -87,6 +94,10 @@ function optionsOf(flags: Command['flags']): ParseArgsOptionsConfig {
       { type: value === undefined ? 'boolean' : 'string', ...(short !== undefined && { short }) },
     ]),
   );
+}
+
+function isFlagWord(word: string, flags: Command['flags']): boolean {
+  return /^--[a-z]/.test(word) || Object.values(flags).some(({ short }) => short !== undefined && word === `-${short}`);
 }
 
 function unknownFlag(command: Command, written: string, index: number, names: readonly string[]): RobustError {

@@ -14,7 +14,8 @@ it.each([
   [['-k', 'a'], 'a'],
   [['-k=a'], 'a'],
   [['--key', '-1'], '-1'],
-  [['--key', '--json'], '--json'],
+  [['--key=--json'], '--json'],
+  [['--key', '-x'], '-x'],
   [['--key', '--'], '--'],
 ])('%j gives the flag the value %j', (words, value) => {
   expect(parseArguments(COMMAND, words).flags.get('key')).toBe(value);
@@ -26,6 +27,10 @@ it.each([
   [['--json', 'a'], 'a'],
 ])('%j has the operand %j', (words, operand) => {
   expect(parseArguments(COMMAND, words)).toMatchObject({ operands: [operand], help: false });
+});
+
+it.each(['--json', '--jsno', '--header=a=1', '-h'])('a flag without its value does not swallow %s', (word) => {
+  expect(() => parseArguments(COMMAND, ['--key', word])).toThrow('--key needs a value, but another flag follows it');
 });
 
 it('a repeatable flag keeps its values in order', () => {
