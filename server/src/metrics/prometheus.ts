@@ -12,6 +12,8 @@ import {
 } from '@robustmq/core';
 import { Pace } from '@robustmq/core/internal/runtime';
 
+/** Undefined for the server and its built-ins. */
+type PlugIn = string | undefined;
 type Labels = Readonly<Record<string, string>>;
 
 export interface Sample {
@@ -38,7 +40,7 @@ export class PrometheusMetrics implements Metrics {
   readonly #families = new Map<string, Family>();
   readonly #refreshes: (() => Promise<void>)[] = [];
   /** By the name of the metric. */
-  readonly #refusals = new Map<string, RobustError>();
+  readonly #refusals = new Map<string, { readonly error: RobustError; readonly plugIns: readonly PlugIn[] }>();
   readonly #clock: Clock;
   readonly #logger: Logger;
 
@@ -65,11 +67,11 @@ export class PrometheusMetrics implements Metrics {
   /**
    * Registering a metric that clashes or has an invalid name does not throw, because it may happen while a request is
    * served. That is logged, and the metric is not exported.
-   * @throws PLUGIN_NAME_CLASH or PLUGIN_INVALID if that has happened
+   * @throws PLUGIN_NAME_CLASH or PLUGIN_INVALID if that has happened to one of these plug-ins
    */
-  refuseClashes(): void {
-    const [first] = this.#refusals.values();
-    if (first !== undefined) throw first;
+  refuseClashes(of: readonly PlugIn[]): void {
+    for (const { error, plugIns } of this.#refusals.values())
+      if (plugIns.some((plugIn) => plugIn !== undefined && of.includes(plugIn))) throw error;
   }
 
   /** Adds the process metrics: memory, CPU, garbage collection, event loop lag. */
@@ -156,10 +158,13 @@ export class PrometheusMetrics implements Metrics {
 
   #series<S extends Series>(wanted: Declaration, labels: Labels, make: () => S): S {
     const { name, type } = wanted;
-    const invalid = [name, ...Object.keys(labels)].find((word, at) => !(at === 0 ? METRIC_NAME : LABEL_NAME).test(word));
+    const invalid = [name, ...Object.keys(labels)].find(
+      (word, at) => !(at === 0 ? METRIC_NAME : LABEL_NAME).test(word),
+    );
     if (invalid !== undefined) {
       const message = `the metric ${name} of ${wanted.plugIn ?? 'the server'} uses the invalid name ${JSON.stringify(invalid)}`;
-      this.#refuse(name, 'PLUGIN_INVALID', message, 'Names of metrics and labels have letters, digits and underscores');
+      const hint = 'Names of metrics and labels have letters, digits and underscores';
+      this.#refuse(name, [wanted.plugIn], new RobustError('PLUGIN_INVALID', message, { hint }));
       return make();
     }
     const key = JSON.stringify(Object.entries(labels).toSorted());
@@ -195,13 +200,13 @@ export class PrometheusMetrics implements Metrics {
   #reportClash({ name, plugIn }: Declaration, other: Pick<Declaration, 'plugIn'>): void {
     const message = `the metric ${name} is registered by both ${other.plugIn ?? 'the server'} and ${plugIn ?? 'the server'}`;
     const hint = 'The plug-in must rename its metric. Upgrade it, or remove it from the configuration';
-    this.#refuse(name, 'PLUGIN_NAME_CLASH', message, hint);
+    this.#refuse(name, [plugIn, other.plugIn], new RobustError('PLUGIN_NAME_CLASH', message, { hint }));
   }
 
-  #refuse(name: string, code: 'PLUGIN_NAME_CLASH' | 'PLUGIN_INVALID', message: string, hint: string): void {
+  #refuse(name: string, plugIns: readonly PlugIn[], error: RobustError): void {
     if (this.#refusals.has(name)) return;
-    this.#refusals.set(name, new RobustError(code, message, { hint }));
-    this.#logger.error({ code, hint }, message);
+    this.#refusals.set(name, { error, plugIns });
+    this.#logger.error({ code: error.code, hint: error.hint }, error.message);
   }
 
   #register(declaration: Declaration): Family {

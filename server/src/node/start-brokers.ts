@@ -64,7 +64,11 @@ export async function startBrokers(parts: NodeParts, given: BrokerParts): Promis
     if (!isBuiltIn(broker)) parts.plugInPorts.push(...plugInPorts(broker, running.listeners()));
     failOn(exposedPorts(config.draft, config.access, parts.plugInPorts));
   }
-  common.metrics.refuseClashes();
+  // an instance that is stored in Meta can be removed only on a running node, so it must not stop the start
+  common.metrics.refuseClashes([
+    ...config.engines.map((engine) => plugInName('engine', engine)),
+    ...config.brokers.map((broker) => plugInName('broker', broker)),
+  ]);
   await steps.run('the other nodes', () =>
     storage.announce(
       parts.listeners().filter(({ setting }) => setting !== 'admin.port' && setting !== 'meta.port'),

@@ -25,7 +25,7 @@ test.each(Object.keys(OTHERS).flatMap((name) => [true, false].map((isFirst) => [
     const metrics = new PrometheusMetrics(systemClock, logger);
     const steps = [() => metrics.of(BOARD).gauge('robust_x', 'Own', () => 2), () => OTHERS[name]?.(metrics)];
     for (const step of isFirst ? steps : steps.reverse()) step();
-    expect(() => metrics.refuseClashes()).toThrow(/the metric robust_x .*the broker board/);
+    expect(() => metrics.refuseClashes([BOARD])).toThrow(/the metric robust_x .*the broker board/);
     expect(await samplesOf(metrics)).toEqual([isFirst ? 'robust_x 2' : 'robust_x 1']);
     expect(logger.lines).toEqual([expect.stringContaining('the metric robust_x')]);
   },
@@ -36,7 +36,7 @@ test('a plug-in shares a family with other labels, and a series that the same li
   metrics.counter('robust_x', 'Shared', { instance: 'a' }).value += 1;
   metrics.of(BOARD).counter('robust_x', 'Shared', { instance: 'a' }).value += 1;
   metrics.of(BOARD).counter('robust_x', 'Own', { instance: 'b' }).value += 5;
-  expect(() => metrics.refuseClashes()).not.toThrow();
+  expect(() => metrics.refuseClashes([BOARD])).not.toThrow();
   expect(await samplesOf(metrics)).toEqual(['robust_x{instance="a"} 2', 'robust_x{instance="b"} 5']);
 });
 
@@ -46,6 +46,14 @@ test.each([
 ])('a metric with an invalid name is refused, and the page stays valid: %s %j', async (name, labels) => {
   const metrics = new PrometheusMetrics();
   metrics.of(BOARD).counter(name, 'Own', labels).value++;
-  expect(() => metrics.refuseClashes()).toThrow(/of the broker board uses the invalid name/);
+  expect(() => metrics.refuseClashes([BOARD])).toThrow(/of the broker board uses the invalid name/);
   expect(await samplesOf(metrics)).toEqual([]);
+});
+
+test('the clash of an engine that is not in the configuration does not stop the start', () => {
+  const metrics = new PrometheusMetrics();
+  metrics.gauge('robust_x', 'Built in', () => 1);
+  metrics.of('the engine vault').counter('robust_x', 'Own');
+  expect(() => metrics.refuseClashes([undefined, BOARD])).not.toThrow();
+  expect(() => metrics.refuseClashes(['the engine vault'])).toThrow('robust_x');
 });
