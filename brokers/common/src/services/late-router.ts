@@ -31,5 +31,5 @@ export interface LateRouter {
 /** The routers of a node's MQTT brokers. */
 export class LateRouters extends Set<LateRouter> {
   /** Resolved when the first router is added. */
-  readonly opened: PromiseWithResolvers<void> = Promise.withResolvers();
+  readonly opened: { readonly promise: Promise<void>; resolve(): void } = Promise.withResolvers();
 }
