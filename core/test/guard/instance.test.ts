@@ -242,7 +242,7 @@ describe('opening an engine instance', () => {
     expect(instance.health.detail).toBe('fine');
     ctx?.health({ status: 'failed', detail: 'gone' });
     ctx?.health({ status: 'failed', detail: 'still' });
-    expect(logged).toEqual([{ engine: 'hot', status: 'failed', detail: 'gone' }]);
+    expect(logged).toEqual([{ stateOf: 'engine/hot', engine: 'hot', status: 'failed', detail: 'gone' }]);
     await world.clock.advance(10_000);
     expect(logged.splice(0)).toMatchObject([{ detail: 'gone' }, { detail: 'still' }]);
     ctx?.health({ status: 'failed', detail: 'still' });
