@@ -46,12 +46,8 @@ test('an instance reports its write groups and resource usage', async () => {
     'robust_local_file_tail_bytes {"instance":"hot"}': 0,
     'robust_local_file_open_segments {"instance":"hot"}': 1,
     'robust_local_file_open_files {"instance":"hot"}': 0,
-    'robust_memory_pool_limit_bytes {"pool":"engines.hot.ring"}': 20 << 20,
-    'robust_memory_pool_limit_bytes {"pool":"engines.hot.tail"}': 128 << 20,
-    'robust_memory_pool_limit_bytes {"pool":"node.tail-buffers"}': 32 << 20,
-    'robust_memory_pool_used_bytes {"pool":"engines.hot.ring"}': expect.any(Number),
-    'robust_memory_pool_used_bytes {"pool":"engines.hot.tail"}': 0,
-    'robust_memory_pool_used_bytes {"pool":"node.tail-buffers"}': expect.any(Number),
+    'robust_memory_pool_limit_bytes {"pool":"engines.hot.log-buffer"}': 148 << 20,
+    'robust_memory_pool_used_bytes {"pool":"engines.hot.log-buffer"}': 64 << 10,
   });
   expect(now['robust_local_file_wal_groups_total {"instance":"hot"}']).toBeGreaterThanOrEqual(1);
   await engine.close();

@@ -1,7 +1,8 @@
 import { dirname, join, resolve } from 'node:path';
-import { type EngineContext, StorageError } from '@robustmq/core';
+import { type EngineContext, nodeFileSystem, StorageError } from '@robustmq/core';
 import type { WalEndContext } from '@robustmq/core/internal/recovery';
 import { registerPools } from '@robustmq/core/internal/runtime';
+import { GROUP_OVERHEAD_BYTES, logBufferFor, maxRingBytes } from './buffer/sizes.ts';
 import { Checkpointer } from './checkpointer.ts';
 import {
   applyLeftovers,
@@ -20,11 +21,11 @@ import { raiseFormat, readInstance, writeInstance } from './instance-file.ts';
 import { Rebuild } from './rebuild.ts';
 import { replayBacklog } from './replay-backlog.ts';
 import { SegmentPaths } from './segment/segment-files.ts';
-import { freeChunks } from './segment/tail.ts';
 import { SegmentTable } from './segment-table.ts';
-import { DIRECT_WRITE_BYTES, MAX_BATCH_BYTES, type SegmentStoreSettings, STORE_DEFAULTS } from './settings.ts';
+import { DIRECT_WRITE_BYTES, type SegmentStoreSettings, STORE_DEFAULTS } from './settings.ts';
 import { type SegmentStore, SegmentStoreEngine } from './store.ts';
 import { StoreFiles } from './store-files.ts';
+import { PieceThread } from './uncached/piece-thread.ts';
 import { UsedNames } from './used-names.ts';
 import { FilePreparer } from './wal/file-preparer.ts';
 import { SECTOR_BYTES } from './wal/frames.ts';
@@ -37,9 +38,6 @@ import { Wal } from './wal/wal.ts';
 import { WalFiles } from './wal/wal-files.ts';
 import { WalWorker } from './wal/wal-worker.ts';
 import { WriteBack } from './write-back.ts';
-
-/** Overhead of one group commit in a WAL file, on top of its bytes in the ring buffer. */
-const GROUP_OVERHEAD_BYTES = 2 * SECTOR_BYTES;
 
 export interface StoreOptions {
   /** The engine's name, for log messages. */
@@ -123,7 +121,11 @@ async function openLocked(
   const nextSequence = Math.max(found.nextSequence, survey.highestSequence + 1);
 
   const files = new WalFiles(fs, walDir, settings.walFiles, survey.files, { generation, nextSequence });
-  const ring = new Ring(settings.ringBytes, maxRingBytes(settings));
+  const buffer = logBufferFor(settings);
+  const ring = new Ring(buffer, settings.ringBytes, maxRingBytes(settings));
+  // a simulated or wrapped file system must see every write
+  const bypassesCache = storeFiles.unlimited === nodeFileSystem;
+  const thread = bypassesCache ? new PieceThread(buffer) : undefined;
   const services: { engine?: SegmentStoreEngine } = {};
   const replayedBytes = await replayBacklog(fs, table.all());
   const space = new DiskSpace({
@@ -138,6 +140,8 @@ async function openLocked(
   });
   const writeBack = new WriteBack({
     cache,
+    buffer,
+    thread,
     segmentBytes: settings.writeBackBytes,
     totalBytes: settings.tailBytes,
     onFailure: (): void => checkpointer.repair(),
@@ -145,6 +149,7 @@ async function openLocked(
   });
   const worker = new WalWorker(ring, {
     fs: fs.worker,
+    bypassesCache,
     dir: walDir,
     fileBytes: settings.walFileBytes,
     generation,
@@ -184,7 +189,7 @@ async function openLocked(
     files,
     walFileBytes: settings.walFileBytes,
     checkpointBytes: settings.checkpointBytes,
-    maxGroupBytes: Math.max(ring.memory.byteLength, found.maxGroupBytes),
+    maxGroupBytes: Math.max(ring.maxBytes, found.maxGroupBytes),
     generation,
     place: found.place,
     onTrouble: (detail) => {
@@ -202,6 +207,7 @@ async function openLocked(
     cache,
     wal,
     writeBack,
+    thread,
     minBytes: allowsDirectWrites ? (settings.directWriteBytes ?? DIRECT_WRITE_BYTES) : 0,
     maxQueuedBytes: settings.ringBytes,
     writtenBytes: ctx.metrics.counter(
@@ -231,10 +237,8 @@ async function openLocked(
     onGroup,
   });
   services.engine = engine;
-  registerPools(ctx.metrics, 'node', { 'tail-buffers': freeChunks });
   registerPools(ctx.metrics, `engines.${ctx.instance}`, {
-    ring: { limit: settings.ringBytes, used: () => ring.residentBytes },
-    tail: { limit: 2 * settings.tailBytes, used: () => writeBack.heldBytes + writeBack.keptBytes },
+    'log-buffer': { limit: settings.ringBytes + 2 * settings.tailBytes, used: () => buffer.residentBytes },
   });
   try {
     await applyLeftovers(ctx, paths, table, cache, settings, rebuild.leftovers);
@@ -271,14 +275,6 @@ function walFailure(ctx: EngineContext<unknown>, dir: string, code: string, deta
   });
   ctx.logger.error({ dir, code, detail }, 'writing the write-ahead log failed');
   return error;
-}
-
-/**
- * Maximum ring size: two of the largest batches plus overhead, limited so that the ring's contents fit in one WAL file.
- */
-function maxRingBytes({ ringBytes, walFileBytes }: SegmentStoreSettings): number {
-  const wanted = 2 * MAX_BATCH_BYTES + SECTOR_BYTES;
-  return Math.max(ringBytes, Math.min(wanted, (walFileBytes - GROUP_OVERHEAD_BYTES) & ~7));
 }
 
 /** Checks the constraints that the schema cannot express. @throws INVALID_ARGUMENT */

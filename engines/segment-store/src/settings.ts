@@ -87,7 +87,7 @@ export const STORE_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
   tailBytes: size(
     'tailBytes',
     20 * MiB,
-    'Memory for committed data that is not yet in segment files; above this limit all of it is written, and at twice the limit writers wait',
+    'Memory for committed data that is not yet in segment files; above this limit the oldest is written, and at twice the limit writers wait',
   ),
   indexIntervalBytes: size('indexIntervalBytes', 4096, 'Distance between two entries of the index of a segment'),
   maxOpenFiles: {

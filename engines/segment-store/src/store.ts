@@ -310,6 +310,7 @@ export class SegmentStoreEngine implements SegmentStore {
       await direct?.settledSoFar();
       await writeBack.stop();
       await checkpointer.close();
+      await writeBack.close();
       await wal.close();
       await cache.close();
     } finally {

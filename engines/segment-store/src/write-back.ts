@@ -1,13 +1,18 @@
 import { type FileHandle, StorageError } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal/runtime';
+import { Condition, Semaphore } from '@robustmq/core/internal/runtime';
+import type { LogBuffer } from './buffer/log-buffer.ts';
 import type { FileCache } from './file-cache.ts';
 import type { OpenSegment } from './segment/open-segment.ts';
+import type { PieceThread } from './uncached/piece-thread.ts';
 
 export interface WriteBackOptions {
   readonly cache: FileCache;
+  readonly buffer: LogBuffer;
+  /** Writes the large pieces, if the files are real ones. */
+  readonly thread?: PieceThread | undefined;
   /** A segment is written once it has this many unwritten bytes. */
   readonly segmentBytes: number;
-  /** Above this total, the oldest segments are written. At twice this total, writers wait. */
+  /** When more of the buffer is pinned, the oldest segments are written. At twice this size, writers wait. */
   readonly totalBytes: number;
   /** Called when the disk is full. The data stays where it is. */
   onFull(detail: string): void;
@@ -15,52 +20,65 @@ export interface WriteBackOptions {
   onFailure?(): void;
 }
 
+/** No append is accepted while this multiple of `totalBytes` is pinned. */
+export const OVERFULL = 2.25;
+
 /** Sync in small steps: a large sync would stall the write-ahead log on the same disk. */
 const SYNC_BYTES = 4 * 1024 * 1024;
 
-/** Maximum size of a write that gathers several chunks. */
+/** Maximum size of a write that the event loop gathers. */
 const PIECE_BYTES = 1024 * 1024;
+/** A smaller piece costs less in the page cache than on the thread, and has few whole sectors. */
+const MIN_THREAD_BYTES = 32 * 1024;
 
-/** Half of libuv's thread pool, which leaves threads for reads and syncs. */
+/** Leaves most of libuv's thread pool to reads and syncs. */
 const MAX_CONCURRENT_WRITES = 2;
+/** Each answer of the thread waits for a turn of the event loop, which is long under load. */
+const MAX_WRITES_WITH_THREAD = 64;
 
 /**
- * Writes committed bytes from memory, or from the WAL after startup, to segment files. It can wait for large pieces
- * because the data is already durable in the WAL.
+ * Writes committed bytes from the log buffer, or from the WAL after startup, to segment files. It can wait for large
+ * pieces because the data is already durable in the WAL.
  *
- * Bytes that a following reader has not read stay in memory until the segment's next write, if there is room. Otherwise
+ * Bytes that a following reader has not read stay in the buffer while there is room. Otherwise
  * each checkpoint would send a consumer of a thousand shards to a thousand files.
  */
 export class WriteBack {
+  readonly buffer: LogBuffer;
   readonly #options: WriteBackOptions;
+  readonly #maxWrites: number;
   readonly #queue = new Set<OpenSegment>();
   /** Segments with data in memory. */
   readonly #unwritten = new Set<OpenSegment>();
   /** Segments that keep written bytes, the oldest first. */
   readonly #keeping = new Set<OpenSegment>();
   readonly #capacityFreed = new Condition();
+  readonly #gathers = new Semaphore(MAX_CONCURRENT_WRITES);
   readonly #scratchBuffers: Buffer[] = [];
   #active = 0;
   #stopped = false;
   /** The last write failed. Nothing is retried until the next commit or explicit request. */
   #failing = false;
   #heldBytes = 0;
-  #keptBytes = 0;
 
   constructor(options: WriteBackOptions) {
+    this.buffer = options.buffer;
     this.#options = options;
+    this.#maxWrites = options.thread === undefined ? MAX_CONCURRENT_WRITES : MAX_WRITES_WITH_THREAD;
   }
 
+  /** The unwritten bytes in memory. The blocks that they pin are larger. */
   get heldBytes(): number {
     return this.#heldBytes;
   }
 
-  get keptBytes(): number {
-    return this.#keptBytes;
+  get full(): boolean {
+    return this.buffer.pinnedBytes >= 2 * this.#options.totalBytes;
   }
 
-  get full(): boolean {
-    return this.#heldBytes >= 2 * this.#options.totalBytes;
+  /** Even a writer that was granted capacity must wait. */
+  get overfull(): boolean {
+    return this.buffer.pinnedBytes >= OVERFULL * this.#options.totalBytes;
   }
 
   /** Returns `undefined` if there is capacity, otherwise a promise that resolves when there is. */
@@ -78,8 +96,8 @@ export class WriteBack {
     if (segment.writing !== undefined) return;
     this.#failing = false;
     if (segment.log.tail.bytes >= this.#options.segmentBytes) this.#queue.add(segment);
-    else if (this.#heldBytes <= this.#options.totalBytes) return;
-    if (this.#active < MAX_CONCURRENT_WRITES) this.#pump();
+    else if (this.buffer.pinnedBytes <= this.#options.totalBytes) return;
+    if (this.#active < this.#maxWrites) this.#pump();
   }
 
   /** Resolves when everything that is committed now is in the file. */
@@ -93,15 +111,19 @@ export class WriteBack {
     this.#queue.delete(segment);
     this.#forget(segment);
     segment.log.tail.dropInLog();
-    this.dropKept(segment);
+    this.#keeping.delete(segment);
     this.#heldBytes -= segment.counted;
     segment.counted = 0;
-    this.#wake();
+    const release = (): void => {
+      segment.log.tail.drop();
+      this.#wake();
+    };
+    if (segment.writing === undefined) release();
+    else segment.writing.then(release, release);
   }
 
   /** Frees the written bytes that a segment keeps for its readers. */
   dropKept(segment: OpenSegment): void {
-    this.#keptBytes -= segment.log.tail.keptBytes;
     this.#keeping.delete(segment);
     segment.log.tail.dropKept();
   }
@@ -113,8 +135,13 @@ export class WriteBack {
     for (const segment of this.#unwritten) await segment.writing?.catch(() => {});
   }
 
+  /** Call after the last {@link drain}. */
+  async close(): Promise<void> {
+    await this.#options.thread?.close();
+  }
+
   #pump(): void {
-    while (this.#active < MAX_CONCURRENT_WRITES && !this.#stopped) {
+    while (this.#active < this.#maxWrites && !this.#stopped) {
       const segment = this.#next();
       if (segment === undefined) return;
       this.#active++;
@@ -142,7 +169,7 @@ export class WriteBack {
       this.#queue.delete(segment);
       return segment;
     }
-    if (this.#heldBytes <= this.#options.totalBytes || this.#failing) return undefined;
+    if (this.buffer.pinnedBytes <= this.#options.totalBytes || this.#failing) return undefined;
     for (const segment of this.#unwritten) {
       if (segment.writing !== undefined) continue;
       // move it to the back, so that a failing segment does not starve the others
@@ -177,23 +204,16 @@ export class WriteBack {
   }
 
   async #writeTail(segment: OpenSegment): Promise<void> {
-    const { tail, path, followedFrom } = segment.log;
+    const { tail, path } = segment.log;
     const target = tail.end;
-    this.dropKept(segment);
-    const scratch = this.#scratchBuffers.pop() ?? Buffer.allocUnsafeSlow(PIECE_BYTES);
     const write = async (file: FileHandle): Promise<void> => {
-      while (tail.start < target) {
-        const piece = tail.isInLog ? await tail.oldestInLog(scratch) : tail.oldest(scratch);
-        if (piece === undefined || segment.deleted) return;
-        await file.write(piece.bytes, piece.position);
-        this.#keptBytes -= tail.keptBytes;
-        tail.written(segment.deleted ? undefined : followedFrom);
-        this.#keptBytes += tail.keptBytes;
-        if (tail.keptBytes > 0) this.#keeping.add(segment);
-        segment.unsynced += piece.bytes.length;
-        if (segment.unsynced >= SYNC_BYTES) await syncLog(segment, file);
+      while (tail.start < target && !segment.deleted) {
+        const end = (await this.#writeOnThread(segment)) ?? (await this.#writePiece(segment, file));
+        tail.written(end, segment.log.followedFrom);
+        this.#noteKept(segment);
         this.#updateHeldBytes(segment);
         this.#wake();
+        if (segment.unsynced >= SYNC_BYTES) await syncLog(segment, file);
       }
     };
     try {
@@ -207,9 +227,30 @@ export class WriteBack {
         this.#options.onFailure?.();
       }
       throw error;
-    } finally {
-      if (this.#scratchBuffers.length < MAX_CONCURRENT_WRITES) this.#scratchBuffers.push(scratch);
     }
+  }
+
+  /** @returns where the written piece ends, or undefined if the thread has not written it */
+  async #writeOnThread(segment: OpenSegment): Promise<number | undefined> {
+    const { thread } = this.#options;
+    const { tail, path, hasFileReader } = segment.log;
+    if (thread === undefined || tail.isInLog || tail.bytes < MIN_THREAD_BYTES) return undefined;
+    const [position, bytes] = [tail.start, tail.pieceBytes(thread.maxPieceBytes)];
+    const cached = await thread.write({ path, position, ranges: tail.rangesOf(bytes), bypassesCache: !hasFileReader });
+    if (cached === undefined) return undefined;
+    // the file's length needs a sync in any case
+    segment.unsynced += Math.max(1, cached);
+    return position + bytes;
+  }
+
+  /** @returns where the written piece ends */
+  async #writePiece(segment: OpenSegment, file: FileHandle): Promise<number> {
+    const { bytes } = segment.log.tail;
+    if (bytes < MIN_THREAD_BYTES) return await writeThrough(Buffer.allocUnsafe(bytes), segment, file);
+    return await this.#gathers.run(async () => {
+      const scratch = this.#scratchBuffers.pop() ?? Buffer.allocUnsafeSlow(PIECE_BYTES);
+      return await writeThrough(scratch, segment, file).finally(() => this.#scratchBuffers.push(scratch));
+    });
   }
 
   #updateHeldBytes(segment: OpenSegment): void {
@@ -217,25 +258,33 @@ export class WriteBack {
     if (segment.deleted) return;
     this.#heldBytes += held - segment.counted;
     segment.counted = held;
-    if (this.#keepsTooMuch) this.#limitKept();
   }
 
-  /** Kept bytes give way to unwritten ones, so they add nothing to the most that the store holds. */
-  get #keepsTooMuch(): boolean {
-    const { totalBytes } = this.#options;
-    return this.#keptBytes > Math.max(0, Math.min(totalBytes / 2, 2 * totalBytes - this.#heldBytes));
-  }
-
-  #limitKept(): void {
+  /** Also frees the indexes of kept bytes that the buffer has overwritten. */
+  #noteKept(segment: OpenSegment): void {
+    this.#keeping.delete(segment);
+    if (segment.log.tail.hasKept && !segment.deleted) this.#keeping.add(segment);
     for (const oldest of this.#keeping) {
+      if (oldest.log.tail.hasKept) return;
       this.dropKept(oldest);
-      if (!this.#keepsTooMuch) return;
     }
   }
 
   #wake(): void {
     if (!this.full) this.#capacityFreed.notifyAll();
   }
+}
+
+/** Gathers the next piece in `scratch`, and writes it. @returns where the written piece ends */
+async function writeThrough(scratch: Buffer, segment: OpenSegment, file: FileHandle): Promise<number> {
+  const { tail } = segment.log;
+  const [position, bytes] = [tail.start, tail.pieceBytes(scratch.length)];
+  if (!tail.isInLog) tail.copy(scratch, 0, position, bytes);
+  else if (!(await tail.copyFromLog(scratch, 0, position, bytes))) return position;
+  if (segment.deleted) return position;
+  await file.write(scratch.subarray(0, bytes), position);
+  segment.unsynced += bytes;
+  return position + bytes;
 }
 
 /**
@@ -271,7 +320,7 @@ export function writeError(segment: OpenSegment, cause: unknown): StorageError {
   });
 }
 
-/** The file cache keeps this function. A closure in `#writeTail` would keep its scratch buffer for each open file. */
+/** The file cache keeps this function. A closure in `#writeTail` would keep more alive for each open file. */
 function flushOf(segment: OpenSegment): (file: FileHandle) => Promise<void> {
   return async (file) => {
     if (segment.unsynced > 0 && !segment.deleted) await syncLog(segment, file);

@@ -14,6 +14,7 @@ import { type LogFile, LogReads } from '../src/wal/log-reads.ts';
 import { surveyWal } from '../src/wal/survey.ts';
 import { WriteBack } from '../src/write-back.ts';
 import { batch } from './batches.ts';
+import { commitTo, newBuffer } from './buffers.ts';
 import { temporaryDirectory } from './harness.ts';
 import { errorWithCode, MemoryDisk } from './memory-disk.ts';
 import { TestLog } from './wal-log.ts';
@@ -29,7 +30,13 @@ function world(options: Partial<CheckpointerOptions> = {}) {
   const clock = new VirtualClock();
   const table = new SegmentTable();
   const cache = new FileCache(disk.fs, () => 16);
-  const writeBack = new WriteBack({ cache, segmentBytes: 1 << 20, totalBytes: 1 << 24, onFull: () => {} });
+  const writeBack = new WriteBack({
+    cache,
+    buffer: newBuffer(4096, 1),
+    segmentBytes: 1 << 20,
+    totalBytes: 1 << 24,
+    onFull: () => {},
+  });
   const wal = {
     durable: DURABLE,
     dead: undefined as unknown,
@@ -91,7 +98,7 @@ function segment(
   const log = new SegmentLog(id, paths, cache, { base, end: base, bytes: 0, index: new SparseIndex(100) });
   const made = new OpenSegment({ id, number: number++, nonce: 77, base, epoch: 3, log });
   if (state !== undefined) made.state = state;
-  for (let i = 0; i < batches; i++) log.commit([batch(base + i)], base + i + 1);
+  for (let i = 0; i < batches; i++) commitTo(log, batch(base + i), base + i + 1);
   if (facts.sealed) made.sealed = true;
   table.add(made);
   table.touch(made);
@@ -605,7 +612,7 @@ describe('the files of a segment', () => {
     expect(a.synced).toEqual(facts);
     // new data and index entries are appended
     const first = w.disk.files.get(of('a', 'index')) as Buffer;
-    for (let i = 14; i < 18; i++) a.log.commit([batch(i)], i + 1);
+    for (let i = 14; i < 18; i++) commitTo(a.log, batch(i), i + 1);
     w.writeBack.committed(a);
     w.table.touch(a);
     await w.checkpointer.run();
@@ -866,7 +873,7 @@ describe('rewriting a file after a failed sync', () => {
     w.wal.durable = { sequence: 2, offset: 1, position };
     const a = segment(w, 'a', { batches: 0 });
     expect(a.number).toBe(segmentNumber);
-    for (let i = 0; i < 3; i++) a.log.commit([batch(i, payloadBytes)], i + 1);
+    for (let i = 0; i < 3; i++) commitTo(a.log, batch(i, payloadBytes), i + 1);
     const all = Buffer.concat([0, 1, 2].map((i) => batch(i, payloadBytes)));
     w.writeBack.committed(a);
     w.disk.fault = (call) => (call === `sync ${of('a', 'log')}` ? errorWithCode('EIO') : undefined);

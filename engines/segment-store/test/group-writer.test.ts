@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { CONTROL } from '../src/wal/channel.ts';
 import { GROUP_HEADER_BYTES, readGroupHeader, SECTOR_BYTES } from '../src/wal/frames.ts';
 import { GroupWriter, NoSpaceError } from '../src/wal/group-writer.ts';
+import { newBuffer } from './buffers.ts';
 import { errorWithCode, ScriptedDisk } from './scripted-disk.ts';
 
 const FILE_BYTES = 16 * 1024;
@@ -9,21 +9,18 @@ const MIB = 1024 * 1024;
 
 function createWriter(options: { ringBytes?: number; fileBytes?: number; position?: number } = {}) {
   const disk = new ScriptedDisk();
-  const ring = new SharedArrayBuffer(options.ringBytes ?? 8192);
-  const bytes = new Uint8Array(ring);
+  // a single block that continues in itself
+  const { shared, bytes } = newBuffer(options.ringBytes ?? 8192, 1).blocks;
   for (let at = 0; at < bytes.length; at++) bytes[at] = (at * 7 + 1) & 0xff;
-  const control = new SharedArrayBuffer(64);
-  new Int32Array(control)[CONTROL.ringBytes] = ring.byteLength;
   const writer = new GroupWriter(disk, {
-    ring,
-    control,
+    buffer: shared,
     fs: { module: '', options: {} },
     dir: 'wal',
     fileBytes: options.fileBytes ?? FILE_BYTES,
     generation: 3,
     position: options.position ?? 1000,
   });
-  return { disk, writer, ring: Buffer.from(ring) };
+  return { disk, writer, ring: bytes };
 }
 
 const thrown = (run: () => void): unknown => {
@@ -66,7 +63,7 @@ describe('a group', () => {
     expect(thrown(() => writer.ensureSpace(1))).toBeInstanceOf(NoSpaceError);
   });
 
-  test('can wrap around the end of the ring', () => {
+  test('follows the link at the end of a block', () => {
     const { disk, writer, ring } = createWriter({ ringBytes: 1000 });
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     for (const bytes of [700, 600, 400]) {

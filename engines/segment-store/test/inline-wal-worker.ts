@@ -20,10 +20,10 @@ export class WalWorker {
   #failed = false;
   #running = true;
 
-  constructor(ring: Ring, start: Omit<WorkerStart, 'ring' | 'control'>) {
+  constructor(ring: Ring, start: Omit<WorkerStart, 'buffer' | 'control'>) {
     this.#ring = ring;
     this.#control = new Int32Array(ring.control);
-    this.#ended = this.#run({ ...start, ring: ring.memory, control: ring.control });
+    this.#ended = this.#run({ ...start, buffer: ring.buffer.blocks.shared, control: ring.control });
   }
 
   listen(listener: (message: FromWorker) => void): void {
@@ -104,7 +104,7 @@ export class WalWorker {
       else if (message.kind === 'resume') {
         this.#failed = false;
         this.#published = message.published;
-        writer.resume(message.position, message.ringOffset);
+        writer.resume(message.position, message.address);
       }
     }
   }

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { type LogFile, LogReads } from '../src/wal/log-reads.ts';
 import { LogWindow } from '../src/wal/log-window.ts';
 import { ReadyQueue } from '../src/wal/ready-queue.ts';
-import { Ring } from '../src/wal/ring.ts';
+import { newRing } from './buffers.ts';
 import { errorWithCode } from './scripted-disk.ts';
 
 const MIB = 1024 * 1024;
@@ -210,7 +210,7 @@ describe('a window on a log file', () => {
 
 describe('writers waiting for space in the ring', () => {
   test('are woken in order, as many as fit', async () => {
-    const ring = new Ring(1000);
+    const ring = newRing(1000);
     const queue = new ReadyQueue(ring);
     queue.wake();
     ring.skip(1000);
@@ -234,7 +234,7 @@ describe('writers waiting for space in the ring', () => {
   });
 
   test('grow the ring only if a single write is larger than the ring', async () => {
-    const ring = new Ring(1000, 2000);
+    const ring = newRing(1000, 2000);
     const queue = new ReadyQueue(ring);
     const woken: number[] = [];
     const waits = [600, 700, 1500].map((bytes) => queue.wait(bytes).then(() => woken.push(bytes)));

@@ -11,6 +11,7 @@ import { SegmentTable } from '../src/segment-table.ts';
 import { FilePreparer } from '../src/wal/file-preparer.ts';
 import { LogReads } from '../src/wal/log-reads.ts';
 import { WalFiles } from '../src/wal/wal-files.ts';
+import { appendTo, takePiece } from './buffers.ts';
 import { errorWithCode } from './scripted-disk.ts';
 
 const MIB = 1024 * 1024;
@@ -364,7 +365,7 @@ describe('a tail whose first part is in the log', () => {
     for (const [place, length] of places) tail.refer(file, place, length);
     file.release();
     const own = Buffer.from('and what came since');
-    tail.append(own);
+    appendTo(tail, own);
     expect(() => tail.refer(file, 0, 1)).toThrow('memory');
     const expected = Buffer.concat(places.map(([place, length]) => bytes.subarray(place, place + length)));
     expect(tail).toMatchObject({ start: 1000, memoryStart: 1000 + expected.length, isInLog: true });
@@ -379,17 +380,11 @@ describe('a tail whose first part is in the log', () => {
       expect(await tail.copyFromLog(into, 3, 1000 + from, to - from)).toBe(true);
       expect(into.subarray(3).equals(expected.subarray(from, to)), `${from} to ${to}`).toBe(true);
     }
-    const scratch = Buffer.alloc(15_000);
     const written: Buffer[] = [];
-    for (let piece = await tail.oldestInLog(scratch); piece !== undefined; piece = await tail.oldestInLog(scratch)) {
-      expect(piece.position).toBe(tail.start);
-      written.push(Buffer.from(piece.bytes));
-      tail.written();
-    }
+    while (tail.isInLog) written.push(await takePiece(tail, 15_000));
     expect(Buffer.concat(written).equals(expected)).toBe(true);
     expect([tail.isInLog, reads.open]).toEqual([false, 0]);
-    expect(tail.oldest(scratch)?.bytes).toEqual(own);
-    tail.written();
+    expect(await takePiece(tail, 15_000)).toEqual(own);
     expect(tail.bytes).toBe(0);
     tail.dropInLog();
   });
@@ -415,9 +410,9 @@ describe('a tail whose first part is in the log', () => {
     const tail = new Tail(0);
     tail.refer(file, 100, 50);
     file.release();
-    await tail.oldestInLog(Buffer.alloc(20));
+    await tail.copyFromLog(Buffer.alloc(20), 0, 0, 20);
     tail.dropInLog();
-    tail.written();
+    tail.written(20);
     expect(tail).toMatchObject({ start: 50, bytes: 0 });
     expect(reads.open).toBe(0);
   });

@@ -3,8 +3,10 @@ import { type Clock, type FileHandle, type FileSystem, type StorageEngine, syste
 import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { eventually } from '../../../test/support/wait.ts';
+import { logBufferFor } from '../src/buffer/sizes.ts';
 import type { SegmentStoreSettings } from '../src/index.ts';
-import { batch, create, faulty, open, readAll, snapshot, temporaryDirectory } from './harness.ts';
+import { STORE_DEFAULTS } from '../src/settings.ts';
+import { batch, create, faulty, open, readAll, SMALL_SETTINGS, snapshot, temporaryDirectory } from './harness.ts';
 
 const MiB = 1024 * 1024;
 const LARGE_LOG: Partial<SegmentStoreSettings> = { checkpointBytes: 512 * MiB, walFiles: 64 };
@@ -209,9 +211,12 @@ test('startup holds a fraction of the log in memory and one handle per file; del
   await first.close();
   const { fs: faultyFs, plan } = faulty();
   const { fs, open: handles } = trackWalHandles(faultyFs);
+  // the log buffer is reserved whole, however little of it is used
+  const reserved = logBufferFor({ ...STORE_DEFAULTS, ...SMALL_SETTINGS, ...config }).blocks.bytes.length;
   const before = process.memoryUsage().arrayBuffers;
   const { engine } = await open(copy, { fs, clock: manualTimerClock().clock, config });
-  expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(size / 4);
+  expect(engine.usage().tailBytes).toBe(0);
+  expect(process.memoryUsage().arrayBuffers - before - reserved).toBeLessThan(size / 4);
   expect(plan.readBytes(/\.wal$/)).toBeGreaterThan(size);
   const files = handles.size;
   expect(files).toBeGreaterThanOrEqual(8);

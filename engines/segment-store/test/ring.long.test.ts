@@ -1,17 +1,18 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { CONTROL } from '../src/wal/channel.ts';
 import { type Progress, Ring } from '../src/wal/ring.ts';
+import { newBuffer, newRing } from './buffers.ts';
 
 const load = Atomics.load as (ints: Int32Array, index: number) => number; // selects the one overload used here
 
 function setUp(bytes: number, maxBytes?: number) {
-  const ring = new Ring(bytes, maxBytes);
+  const ring = newRing(bytes, maxBytes);
   const ints = new Int32Array(ring.control);
   const progress: Progress = { turn: 0, behind: 0, sequence: 0, offset: 0 };
   const markWorkerAsleep = (): void => {
     ints[CONTROL.sleeping] = 1;
   };
-  return { ring, ints, progress, memory: Buffer.from(ring.memory), asleep: markWorkerAsleep };
+  return { ring, ints, progress, asleep: markWorkerAsleep };
 }
 
 let woken = 0;
@@ -26,47 +27,41 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-test('writes are consecutive, and wrap around at the end', () => {
-  const { ring, memory } = setUp(10);
-  ring.write(Buffer.from('abcd'));
+test('writes continue in the block that was freed last', () => {
+  const ring = new Ring(newBuffer(4, 5), 10);
+  const text = (): string => ring.buffer.blocks.bytes.toString('latin1');
+  ring.write(Buffer.from('abcde'));
   ring.skip(2);
-  expect([ring.free, ring.mark()]).toEqual([4, { published: 6, ringOffset: 6 }]);
+  expect([ring.free, ring.mark()]).toEqual([3, { published: 7, address: 7 }]);
   ring.consumed(2);
   expect(ring.free).toBe(8);
-  ring.write(Buffer.from('efghij'));
-  expect(memory.toString('latin1')).toBe('ijcd\0\0efgh');
-  expect([ring.free, ring.mark()]).toEqual([2, { published: 12, ringOffset: 2 }]);
-  ring.consumed(0);
-  // this write ends exactly at the end of the ring
-  ring.write(Buffer.from('klmnopqr'));
-  expect(memory.toString('latin1')).toBe('ijklmnopqr');
-  expect(ring.mark()).toEqual({ published: 20, ringOffset: 0 });
-  ring.write(Buffer.from('s'));
-  expect(memory.toString('latin1')).toBe('sjklmnopqr');
+  // this write ends exactly at the end of a block
+  ring.write(Buffer.from('fghij'));
+  expect([text().slice(0, 9), ring.address]).toEqual(['ghije\0\0f\0', 8]);
 });
 
 test('a large write is intact at any source and destination alignment', () => {
-  const { ring, memory } = setUp(200_000);
-  const source = Buffer.from(Uint8Array.from({ length: 150_010 }, (_, at) => at % 251));
+  const ring = new Ring(newBuffer(7001, 40), 200_000);
+  const { blocks } = ring.buffer;
+  const source = Uint8Array.from({ length: 150_010 }, (_, at) => at % 251);
   for (let start = 0; start < 10; start++) {
-    const { ringOffset } = ring.mark();
-    ring.write(source.subarray(start, start + 150_001 - start));
-    const written = Buffer.concat([memory.subarray(ringOffset), memory.subarray(0, ringOffset)]);
-    expect(written.subarray(0, 150_001 - start).equals(source.subarray(start, 150_001))).toBe(true);
+    let { address } = ring;
+    ring.write(source.subarray(start));
+    for (let at = start, run = 0; at < source.length; at += run, address = blocks.after(address, run)) {
+      run = blocks.runAt(address, source.length - at);
+      expect(blocks.bytes.subarray(address, address + run).equals(source.subarray(at, at + run))).toBe(true);
+    }
     ring.consumed(0);
   }
 });
 
-test('the ring grows for an oversized entry once it is empty, and notifies the worker', () => {
-  const { ring, ints, memory } = setUp(10, 16);
+test('the ring grows for an oversized entry once it is empty', () => {
+  const { ring } = setUp(10, 16);
   ring.write(Buffer.from('abcdefgh'));
   expect([ring.fits(2), ring.fits(3), ring.fits(12)]).toEqual([true, false, false]);
   ring.consumed(0);
-  expect([ring.fits(17), ring.fits(10), ints[CONTROL.ringBytes]]).toEqual([false, true, 10]);
-  expect([ring.fits(12), ring.free, ints[CONTROL.ringBytes]]).toEqual([true, 16, 16]);
-  ring.write(Buffer.from('ijklmnopqrst'));
-  expect(memory.toString('latin1')).toBe('qrstefghijklmnop');
-  expect([ring.free, ring.mark().ringOffset]).toEqual([4, 4]);
+  expect([ring.fits(17), ring.fits(10), ring.free]).toEqual([false, true, 10]);
+  expect([ring.fits(12), ring.free]).toEqual([true, 16]);
 });
 
 test('published data wakes the worker, or keeps it from sleeping', () => {

@@ -7,6 +7,7 @@ import { SegmentLog } from '../src/segment/segment-log.ts';
 import { encodeIndexHeader, SparseIndex } from '../src/segment/sparse-index.ts';
 import type { LogFile } from '../src/wal/log-reads.ts';
 import { batch } from './batches.ts';
+import { commitTo, takePiece } from './buffers.ts';
 
 const BASE = 10;
 const INTERVAL = 4096;
@@ -227,19 +228,21 @@ function splitLog(batches: readonly StoredBatch[], inFile: number, inLog: number
     log.adopt(bytes, file, place);
     place += bytes.length;
   }
-  for (const { bytes, next } of batches.slice(inLog)) log.commit([bytes], next);
+  for (const { bytes, next } of batches.slice(inLog)) commitTo(log, bytes, next);
   log.end = end;
   /** Moves this many bytes from the log to the file, then overwrites them in the log, as reuse would. */
   const move = async (bytes: number): Promise<void> => {
     const { beforeRead } = state;
     state.beforeRead = async () => {};
-    const piece = await log.tail.oldestInLog(Buffer.alloc(bytes));
+    const { tail } = log;
+    const piece = { position: tail.start, bytes: Buffer.alloc(tail.isInLog ? tail.pieceBytes(bytes) : 0) };
+    await tail.copyFromLog(piece.bytes, 0, piece.position, piece.bytes.length);
     state.beforeRead = beforeRead;
-    if (piece === undefined) return;
+    if (piece.bytes.length === 0) return;
     const before = files.get(LOG) ?? Buffer.alloc(0);
     expect(before.length).toBe(piece.position);
     files.set(LOG, Buffer.concat([before, piece.bytes]));
-    log.tail.written();
+    tail.written(piece.position + piece.bytes.length);
     const from = 1000 + piece.position - (batches[inFile]?.position ?? 0);
     logged.fill(0xee, from, from + piece.bytes.length);
   };
@@ -349,7 +352,7 @@ describe('the index of a segment', () => {
   test('is rebuilt only for the saved part, because later entries are in memory', async () => {
     const batches = stored(2);
     const { log, files } = logInFile(batches.slice(0, 40));
-    for (const { bytes, next } of batches.slice(40)) log.commit([bytes], next);
+    for (const { bytes, next } of batches.slice(40)) commitTo(log, bytes, next);
     files.delete(INDEX);
     await log.loadIndex();
     expect(log.index.entries).toEqual(logInFile(batches).whole.entries);
@@ -483,7 +486,7 @@ describe('recent data', () => {
   test.each(SEEDS)('is returned up to the last whole batch that fits: seed %i', (seed) => {
     const all = stored(seed);
     const log = new SegmentLog('a', paths, {}, { base: BASE, end: BASE, bytes: 0, index: new SparseIndex(INTERVAL) });
-    for (const { bytes, next } of all) log.commit([bytes], next);
+    for (const { bytes, next } of all) commitTo(log, bytes, next);
     for (const [at, { base, position, bytes }] of all.entries())
       for (const maxBytes of [bytes.length - 1, bytes.length, 10_000, 50_000, 250_000]) {
         const fitting = all.slice(at).filter((one) => one.position + one.bytes.length <= position + maxBytes);
@@ -510,11 +513,8 @@ describe('recent data', () => {
       const count = 1 + pick(3);
       const bytes = batch(log.end, pick(10) === 0 ? pick(40_000) : pick(600), count, step);
       const next = log.end + count;
-      for (const one of logs) one.commit([bytes], next);
-      if (pick(15) === 0) {
-        file = Buffer.concat([file, log.tail.oldest(Buffer.alloc(20_000)).bytes]);
-        log.tail.written();
-      }
+      for (const one of logs) commitTo(one, bytes, next);
+      if (pick(15) === 0) file = Buffer.concat([file, await takePiece(log.tail, 20_000)]);
       const [from, maxBytes] = [Math.max(BASE, next - 1 - pick(40)), [1, 5000, 1 << 20][pick(3)]];
       const recent = log.readRecent(from, maxBytes, Buffer.allocUnsafe);
       if (recent !== undefined) kept.push([recent, await reference.read(from, maxBytes)]);

@@ -11,6 +11,7 @@ import { SegmentTable } from '../src/segment-table.ts';
 import type { Pending, Wal } from '../src/wal/wal.ts';
 import type { WriteBack } from '../src/write-back.ts';
 import { batch } from './batches.ts';
+import { newRing } from './buffers.ts';
 
 const diskError = new StorageError('IO_ERROR', 'the disk is broken');
 const notApplied = (code: string) => ({ code, outcome: 'none' });
@@ -28,7 +29,7 @@ function setUp() {
     committed: 0,
     flushes: 0,
   };
-  const may = { hasRoom: true, full: false, admit: true, dead: undefined as StorageError | undefined };
+  const may = { hasRoom: true, full: false, overfull: false, admit: true, dead: undefined as StorageError | undefined };
   const wait = { room: undefined as Promise<void> | undefined, writeBack: undefined as Promise<void> | undefined };
   // stubs with only the members that a writer uses
   const wal = {
@@ -37,8 +38,18 @@ function setUp() {
     },
     hasRoom: () => may.hasRoom,
     room: () => wait.room,
-    append: (number: number, epoch: number, base: number, count: number, _: unknown, bytes: number, pending: Pending) =>
-      void asked.appends.push({ fields: [number, epoch, base, count, bytes], pending }),
+    append: (
+      number: number,
+      epoch: number,
+      base: number,
+      count: number,
+      _: unknown,
+      bytes: number,
+      pending: Pending,
+    ) => {
+      asked.appends.push({ fields: [number, epoch, base, count, bytes], pending });
+      return 0;
+    },
     write: (_kind: string, fields: unknown, _body: unknown, onDurable: () => void): Promise<void> => {
       if (asked.sealFails !== undefined) return Promise.reject(asked.sealFails);
       return new Promise((resolve) => {
@@ -52,8 +63,12 @@ function setUp() {
     settledSoFar: async () => void asked.flushes++,
   } as unknown as Wal;
   const writeBack = {
+    buffer: newRing(4096).buffer,
     get full() {
       return may.full;
+    },
+    get overfull() {
+      return may.overfull;
     },
     room: () => wait.writeBack,
     committed: () => void asked.committed++,
@@ -140,7 +155,7 @@ test('nothing is accepted without capacity, and a refused append leaves no trace
   expect(asked.appends.length).toBe(1);
 });
 
-test('capacity granted by ready() guarantees one append, unless the ring itself is full', async () => {
+test('capacity granted by ready() guarantees one append, unless the ring or the log buffer is full', async () => {
   const { asked, may, wait, append, writer } = setUp();
   expect(writer.ready(1)).toBeUndefined();
   let free = (): void => {};
@@ -165,6 +180,10 @@ test('capacity granted by ready() guarantees one append, unless the ring itself 
   expect(writer.ready(1)).toBeInstanceOf(Promise);
   expect(await append(5)).toMatchObject(notApplied('BACKPRESSURE'));
   may.hasRoom = true;
+  may.overfull = true;
+  expect(writer.ready(1)).toBeInstanceOf(Promise);
+  expect(await append(5)).toMatchObject(notApplied('BACKPRESSURE'));
+  may.overfull = false;
   void append(5);
   expect(asked.appends.length).toBe(1);
   expect(await append(6)).toMatchObject(notApplied('BACKPRESSURE'));

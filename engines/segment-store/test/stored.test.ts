@@ -11,6 +11,7 @@ import { SparseIndex } from '../src/segment/sparse-index.ts';
 import { bodyOf, checkLog, descriptorBytesOf, exists, readFooter, stateOf } from '../src/segment/stored.ts';
 import { SegmentTable } from '../src/segment-table.ts';
 import { batch } from './batches.ts';
+import { commitTo } from './buffers.ts';
 import { errorWithCode, MemoryDisk } from './memory-disk.ts';
 
 const paths = new SegmentPaths('/r');
@@ -111,7 +112,7 @@ describe('a sealed segment', () => {
     const disk = diskWith();
     const cache = new FileCache(disk.fs, () => 4);
     const log = new SegmentLog('a', paths, cache, { base: 10, end: 10, bytes: 0, index: new SparseIndex(300) });
-    for (let offset = 10; offset < 20; offset++) log.commit([batch(offset)], offset + 1);
+    for (let offset = 10; offset < 20; offset++) commitTo(log, batch(offset), offset + 1);
     log.end = 25;
     const segment = new OpenSegment({ id: 'a', number: 3, nonce: 77, base: 10, epoch: 4, log });
     Object.assign(segment, { sealed: true, ingested: true, fencedEpoch: 6, digest: 99, uid: 'a uid' });

@@ -1,52 +1,94 @@
 import { SeededRandom } from '@robustmq/core/internal/testing';
 import { expect, test } from 'vitest';
 import { Tail } from '../src/segment/tail.ts';
+import { appendTo, newBuffer, ringIn, takePiece } from './buffers.ts';
 
-test('a tail returns the appended bytes, for reads and for write-back, at any size', () => {
-  const seed = 11;
+const BLOCK = 1000;
+
+function copyOf(tail, from, to = tail.end) {
+  const into = Buffer.alloc(to - from);
+  tail.copy(into, 0, from, into.length);
+  return into;
+}
+
+test.each([1, 2, 3, 4, 5])('tails that share a small buffer return their own bytes or none: seed %i', async (seed) => {
   const random = new SeededRandom(seed);
-  const randomBelow = (limit: number): number => Math.floor(random.next() * limit);
-  const bytes = Buffer.from(Array.from({ length: 2_000_000 }, () => randomBelow(256)));
-  const file = Buffer.alloc(bytes.length);
-  const scratch = Buffer.alloc(64 * 1024);
-  const tail = new Tail(0);
-  while (tail.end < bytes.length) {
-    // most appends are small; some are larger than a chunk, and some are larger than the buffer for one write
-    const size = Math.min(1 + randomBelow(randomBelow(20) === 0 ? 150_000 : 3000), bytes.length - tail.end);
-    tail.append(bytes.subarray(tail.end, tail.end + size));
-    if (randomBelow(3) === 0) {
-      const from = tail.start + randomBelow(tail.bytes);
-      const into = Buffer.alloc(1 + randomBelow(tail.end - from));
-      tail.copy(into, 0, from, into.length);
-      expect(into.equals(bytes.subarray(from, from + into.length)), `seed ${seed}, at ${from}`).toBe(true);
+  const below = (limit) => Math.floor(random.next() * limit);
+  const buffer = newBuffer(BLOCK, 40, { keptBytes: below(20 * BLOCK) });
+  const ring = ringIn(buffer);
+  const source = Buffer.from(Array.from({ length: 300_000 }, () => below(256)));
+  const create = () => ({ tail: new Tail(0), bytes: Buffer.alloc(1_000_000, source.subarray(below(100_000))) });
+  const segments = Array.from({ length: 5 }, create);
+  const seen = { kept: 0, overwritten: 0 };
+  for (let step = 0; step < 5000; step++) {
+    const at = below(segments.length);
+    const { tail, bytes } = segments[at];
+    const size = 1 + below(below(10) === 0 ? 3 * BLOCK : 200);
+    if (ring.fits(size + 48)) {
+      ring.skip(48);
+      appendTo(tail, bytes.subarray(tail.end, tail.end + size), ring);
     }
-    if (randomBelow(20) > 0) continue;
-    const piece = tail.oldest(scratch);
-    // data appended while a piece is being written is not part of it
-    const more = bytes.subarray(tail.end, tail.end + randomBelow(5000));
-    tail.append(more);
-    if (piece === undefined) throw new Error('nothing to write');
-    expect(piece.position).toBe(tail.start);
-    file.set(piece.bytes, piece.position);
-    tail.written();
-    expect(tail.start).toBe(piece.position + piece.bytes.length);
+    const from = tail.keptStart + below(tail.end - tail.keptStart);
+    if (tail.holds(from)) {
+      expect(copyOf(tail, from).equals(bytes.subarray(from, tail.end)), `step ${step}`).toBe(true);
+      if (from < tail.start) seen.kept++;
+    } else {
+      expect(() => copyOf(tail, from)).toThrow('does not hold');
+      seen.overwritten++;
+    }
+    if (below(8) === 0) {
+      const { start } = tail;
+      const ranges = tail.rangesOf(tail.pieceBytes(2500));
+      const runs = Array.from({ length: ranges.length / 2 }, (_, i) =>
+        buffer.blocks.bytes.subarray(ranges[2 * i], ranges[2 * i + 1]),
+      );
+      const gathered = Buffer.concat(runs);
+      expect(gathered.equals(await takePiece(tail, 2500, below(3) === 0 ? undefined : from))).toBe(true);
+      expect(gathered.equals(bytes.subarray(start, tail.start))).toBe(true);
+    } else if (below(200) === 0) {
+      tail.drop();
+      segments[at] = create();
+    }
   }
-  for (let piece = tail.oldest(scratch); piece !== undefined; piece = tail.oldest(scratch)) {
-    file.set(piece.bytes, piece.position);
-    tail.written();
-  }
-  expect(file.equals(bytes)).toBe(true);
-  expect(tail).toMatchObject({ bytes: 0, held: 0 });
+  expect(Math.min(seen.kept, seen.overwritten)).toBeGreaterThan(10);
+  for (const { tail } of segments) tail.drop();
+  expect([buffer.pinnedBytes, buffer.keptBytes, buffer.availableBytes]).toEqual([0, 0, 39 * BLOCK]);
 });
 
-test('data appended while a piece is being written does not count as written, however small the piece', () => {
+test('data appended while a piece is being written does not count as written', () => {
   const tail = new Tail(30);
-  expect(tail.memoryStart).toBe(30);
-  tail.append(Buffer.from('first'));
-  const scratch = Buffer.alloc(2);
-  expect(tail.oldest(scratch)).toMatchObject({ position: 30, bytes: Buffer.from('first') });
-  tail.append(Buffer.from('second'));
-  tail.written();
-  expect([tail.start, tail.memoryStart, tail.bytes]).toEqual([35, 35, 6]);
-  expect(tail.oldest(scratch)).toMatchObject({ position: 35, bytes: Buffer.from('second') });
+  appendTo(tail, Buffer.from('first'));
+  expect(tail.pieceBytes(2)).toBe(5);
+  appendTo(tail, Buffer.from('second'));
+  tail.written(35);
+  expect([tail.start, tail.memoryStart, tail.bytes, tail.holds(34)]).toEqual([35, 35, 6, false]);
+  expect(copyOf(tail, 35).toString()).toBe('second');
+});
+
+test('a load that is written back in time touches few blocks', async () => {
+  const buffer = newBuffer(BLOCK, 1000);
+  const [ring, tail] = [ringIn(buffer), new Tail(0)];
+  for (let round = 0; round < 500; round++) {
+    appendTo(tail, Buffer.alloc(1700), ring);
+    await takePiece(tail, 1700);
+  }
+  expect(buffer.residentBytes).toBe(3 * BLOCK);
+});
+
+test('a reader that has stopped pins nothing, and makes only the share for readers resident', async () => {
+  const buffer = newBuffer(BLOCK, 1000, { keptBytes: 10 * BLOCK });
+  const [ring, tail] = [ringIn(buffer), new Tail(0)];
+  for (let round = 0; round < 500; round++) {
+    appendTo(tail, Buffer.alloc(BLOCK), ring);
+    await takePiece(tail, BLOCK, 0);
+  }
+  expect([buffer.pinnedBytes, buffer.residentBytes]).toEqual([0, 12 * BLOCK]);
+  expect([tail.holds(0), tail.holds(tail.end - 10 * BLOCK)]).toEqual([false, true]);
+});
+
+test('unwritten bytes are never overwritten', () => {
+  const [ring, tail] = [ringIn(newBuffer(BLOCK, 3)), new Tail(0)];
+  appendTo(tail, Buffer.alloc(3 * BLOCK - 1), ring);
+  expect(ring.fits(1)).toBe(false);
+  expect(() => ring.skip(1)).toThrow('no free block');
 });

@@ -6,9 +6,9 @@ import { ENTRY_HEADER_BYTES, entryBytes, HeaderWriter, KIND } from '../src/wal/f
 import { GroupWriter } from '../src/wal/group-writer.ts';
 import { LogReads } from '../src/wal/log-reads.ts';
 import { type ReplayEnd, replay } from '../src/wal/replay.ts';
-import { Ring } from '../src/wal/ring.ts';
 import { surveyWal } from '../src/wal/survey.ts';
 import { walFileName } from '../src/wal/wal-files.ts';
+import { newRing } from './buffers.ts';
 import { batch } from './harness.ts';
 
 export interface TestEntry {
@@ -20,7 +20,7 @@ export interface TestEntry {
 /** Writes groups of appends straight into files, as the worker would. */
 export class TestLog {
   readonly dir: string;
-  readonly #ring = new Ring(1024 * 1024);
+  readonly #ring = newRing(1024 * 1024);
   readonly #header = new HeaderWriter();
   readonly #writer: GroupWriter;
   readonly #generation: number;
@@ -31,7 +31,7 @@ export class TestLog {
     this.#generation = options.generation;
     this.position = options.position;
     this.#writer = new GroupWriter(createSyncFileSystem(), {
-      ring: this.#ring.memory,
+      buffer: this.#ring.buffer.blocks.shared,
       control: this.#ring.control,
       fs: nodeFileSystem.worker,
       dir,

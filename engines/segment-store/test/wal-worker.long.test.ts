@@ -2,8 +2,8 @@ import { EventEmitter, once } from 'node:events';
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { afterEach, expect, test, vi } from 'vitest';
 import { CONTROL, type FromWorker, type ToWorker } from '../src/wal/channel.ts';
-import { Ring } from '../src/wal/ring.ts';
 import { WalWorker } from '../src/wal/wal-worker.ts';
+import { newRing } from './buffers.ts';
 
 /** The mock threads that were started. None of them runs; the test sends their messages. */
 const threads = vi.hoisted(() => [] as MockThread[]);
@@ -32,7 +32,7 @@ const START = { fs: { module: 'm', options: 1 }, dir: 'wal', fileBytes: 8192, ge
 const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 function setUp() {
-  const ring = new Ring(1000);
+  const ring = newRing(1000);
   const worker = new WalWorker(ring, START);
   const thread = threads.at(-1);
   if (thread === undefined) throw new Error('no thread was started');
@@ -70,7 +70,12 @@ afterEach(() => {
 test('the thread gets the shared memory, its end of the channel, and no flags', () => {
   const { ring, thread, port } = setUp();
   expect(thread.url.pathname).toMatch(/\/wal\/worker\.ts$/);
-  expect(thread.options.workerData).toEqual({ ...START, ring: ring.memory, control: ring.control, port });
+  expect(thread.options.workerData).toEqual({
+    ...START,
+    buffer: ring.buffer.blocks.shared,
+    control: ring.control,
+    port,
+  });
   expect(thread.options).toMatchObject({ transferList: [port], execArgv: [] });
 });
 

@@ -5,11 +5,12 @@ import { isBodyIntact } from '../src/wal/body-check.ts';
 import { CONTROL, type FromWorker, type ToWorker } from '../src/wal/channel.ts';
 import type { FilePreparer } from '../src/wal/file-preparer.ts';
 import { ENTRY_HEADER_BYTES, entryBytes, KIND, readEntryHeader } from '../src/wal/frames.ts';
-import { Ring } from '../src/wal/ring.ts';
+import type { Ring } from '../src/wal/ring.ts';
 import { Wal } from '../src/wal/wal.ts';
 import { WalFiles } from '../src/wal/wal-files.ts';
 import type { WalWorker } from '../src/wal/wal-worker.ts';
 import { batch } from './batches.ts';
+import { newRing } from './buffers.ts';
 
 const START = 1000;
 const GENERATION = 3;
@@ -88,7 +89,7 @@ interface Options {
 }
 
 function setUp({ ringBytes = 4096, limit = 4, prepares = true }: Options = {}) {
-  const ring = new Ring(ringBytes);
+  const ring = newRing(ringBytes);
   const thread = new MockWorker(ring);
   const clock = new VirtualClock();
   const told: string[] = [];
@@ -156,7 +157,7 @@ test('appends are consecutive entries that read back intact at their positions',
   append(2);
   const second = START + entryBytes(bytes);
   expect(wal.position).toBe(second + ENTRY_BYTES);
-  const memory = Buffer.from(ring.memory);
+  const memory = ring.buffer.blocks.bytes;
   const header = readEntryHeader(memory, 0, START, GENERATION);
   expect(header).toMatchObject({
     kind: KIND.append,
@@ -186,7 +187,7 @@ test('other entries also read back intact, and settle in order once durable', as
   const written = wal.write('seal', FIELDS, Buffer.from('who'), () => void settled.push('seal'));
   append(1);
   await nextTick();
-  const memory = Buffer.from(ring.memory);
+  const memory = ring.buffer.blocks.bytes;
   const header = readEntryHeader(memory, ENTRY_BYTES, START + ENTRY_BYTES, GENERATION);
   expect(header).toMatchObject({ kind: KIND.seal, parts: 0, count: 0, ...FIELDS, bodyBytes: 3 });
   expect(header !== undefined && isBodyIntact(memory, ENTRY_BYTES, header)).toBe(true);
@@ -262,7 +263,7 @@ test('a failed write fails only the entries that are not durable, and the log co
     kind: 'resume',
     position: START + 3 * ENTRY_BYTES,
     published: 3 * ENTRY_BYTES,
-    ringOffset: 3 * ENTRY_BYTES,
+    address: 3 * ENTRY_BYTES,
   });
   // a new file is granted next; the failed file and the one after it are not written again
   expect(thread.files.slice(-1)).toEqual([2]);
@@ -452,7 +453,7 @@ test('after an idle period, one mark entry is written to show that the last grou
   expect(wal.position).toBe(START + ENTRY_BYTES);
   await clock.advance(1);
   expect(wal.position).toBe(START + ENTRY_BYTES + ENTRY_HEADER_BYTES);
-  const mark = readEntryHeader(Buffer.from(ring.memory), ENTRY_BYTES, START + ENTRY_BYTES, GENERATION);
+  const mark = readEntryHeader(ring.buffer.blocks.bytes, ENTRY_BYTES, START + ENTRY_BYTES, GENERATION);
   expect(mark).toMatchObject({ kind: KIND.mark, number: 0, epoch: 0, offset: 0, bodyBytes: 0 });
   await thread.writeAndNotify(ENTRY_BYTES + ENTRY_HEADER_BYTES);
   await clock.advance(3 * MARK_MS);

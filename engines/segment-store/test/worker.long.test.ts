@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { CONTROL, CONTROL_INTS, type FromWorker, type ToWorker } from '../src/wal/channel.ts';
 import { readGroupHeader } from '../src/wal/frames.ts';
+import { newBuffer } from './buffers.ts';
 import { errorWithCode, ScriptedDisk } from './scripted-disk.ts';
 
 /** Runs the worker's code on this thread with mocked inputs. Each time it sleeps, the next step of the script runs. */
@@ -53,7 +54,7 @@ class Script {
       return 'ok';
     });
     thread.data = {
-      ring: new SharedArrayBuffer(4096),
+      buffer: newBuffer(4096, 1).blocks.shared,
       control: this.control.buffer,
       fs: { module: new URL('./scripted-disk.ts', import.meta.url).href, options: this.disk },
       dir: 'wal',
@@ -169,7 +170,7 @@ test('after a failed write the worker writes nothing until told where to resume,
       expect(script.durable()).toBe(10);
       // a file that was granted before the main thread knew of the failure
       script.send(script.file('b', 2));
-      script.send({ kind: 'resume', position: 500, published: 30, ringOffset: 30 }, script.file('c', 3));
+      script.send({ kind: 'resume', position: 500, published: 30, address: 30 }, script.file('c', 3));
     },
     () => {
       expect(script.durable()).toBe(10);

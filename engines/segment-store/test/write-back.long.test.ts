@@ -8,9 +8,10 @@ import { SparseIndex } from '../src/segment/sparse-index.ts';
 import type { LogFile } from '../src/wal/log-reads.ts';
 import { syncLog, WriteBack } from '../src/write-back.ts';
 import { batch } from './batches.ts';
+import { commitTo, newBuffer, ringIn } from './buffers.ts';
 import { errorWithCode, MemoryDisk } from './memory-disk.ts';
 
-/** Large enough to get its own chunk, so that the memory held equals the bytes committed. */
+/** The size of a block, so that the memory pinned equals the bytes committed. */
 const BATCH_BYTES = 20_000;
 const MIB = 1024 * 1024;
 const paths = new SegmentPaths('/r');
@@ -27,10 +28,14 @@ function setUp(options: { readonly segmentBytes?: number; readonly totalBytes?: 
   const disk = new MemoryDisk();
   const cache = new FileCache(disk.fs, () => 16);
   const full: string[] = [];
+  const { totalBytes = 20 * BATCH_BYTES } = options;
+  const buffer = newBuffer(BATCH_BYTES, 1000, { keptBytes: totalBytes / 2, residentBytes: 2 * totalBytes });
+  const ring = ringIn(buffer);
   const writeBack = new WriteBack({
     cache,
+    buffer,
     segmentBytes: 5 * BATCH_BYTES,
-    totalBytes: 20 * BATCH_BYTES,
+    totalBytes,
     onFull: (detail: string) => full.push(detail),
     ...options,
   });
@@ -44,7 +49,7 @@ function setUp(options: { readonly segmentBytes?: number; readonly totalBytes?: 
   const commit = (to: OpenSegment, count: number): void => {
     for (let i = 0; i < count; i++) {
       const offset = to.log.end;
-      to.log.commit([batchAt(offset)], offset + 1);
+      commitTo(to.log, batchAt(offset), offset + 1, ring);
       writeBack.committed(to);
     }
   };
@@ -60,7 +65,7 @@ function setUp(options: { readonly segmentBytes?: number; readonly totalBytes?: 
     }
     expect(writeBack.heldBytes).toBe(held);
   };
-  return { disk, writeBack, full, segment, commit, written, writes, nothingIsLost };
+  return { disk, buffer, writeBack, full, segment, commit, written, writes, nothingIsLost };
 }
 
 const made: Buffer[] = [];
@@ -231,15 +236,16 @@ describe('a writer waiting for capacity', () => {
         call.startsWith('write') ? new Promise<void>((resolve) => gates.push(resolve)) : undefined;
       w.commit(a, Math.ceil((5 * MIB) / BATCH_BYTES));
       const woken: number[] = [];
-      void w.writeBack.room()?.then(() => woken.push(gates.length));
+      let completed = 0;
+      void w.writeBack.room()?.then(() => woken.push(completed));
       await settle();
       for (let piece = 0; piece < 3; piece++) {
         expect(w.writeBack.full, `after ${piece}`).toBe(piece < 2);
+        completed++;
         gates[piece]?.();
         await settle();
       }
-      // The writer was woken when the second piece completed, while the third was being written.
-      expect(woken).toEqual([3]);
+      expect(woken).toEqual([2]);
       w.disk.hold = () => undefined;
       for (const go of gates) go();
       await w.writeBack.drain(a);
@@ -559,39 +565,48 @@ describe('written data', () => {
     return one;
   }
 
-  test('stays in memory for a following reader, until the next write', async () => {
+  test('stays in memory until its readers have passed it', async () => {
     const w = setUp();
     const a = await followed(w, 'a', 3);
-    expect([w.written('a'), w.writeBack.heldBytes, w.writeBack.keptBytes]).toEqual([4, 0, 3 * BATCH_BYTES]);
+    expect([w.written('a'), w.writeBack.heldBytes, w.buffer.keptBytes]).toEqual([4, 0, 3 * BATCH_BYTES]);
     w.commit(a, 1);
     expect(recent(a, 0)).toBeUndefined();
     expect(recent(a, 1).equals(bytesOf(5).subarray(BATCH_BYTES))).toBe(true);
+    for (let reads = 0; reads < 4; reads++) {
+      w.commit(a, 1);
+      recent(a, a.log.end - 1);
+    }
     await w.writeBack.drain(a);
-    expect([recent(a, 1), w.writeBack.keptBytes]).toEqual([undefined, 0]);
+    expect([recent(a, 1), w.buffer.keptBytes]).toEqual([undefined, 3 * BATCH_BYTES]);
     await w.nothingIsLost();
   });
 
   test('is not kept without a reader, or for one that has gone', async () => {
     const w = setUp();
-    for (const one of [w.segment('unread'), await followed(w, 'left', 2)]) {
-      w.commit(one, 2);
-      await w.writeBack.drain(one);
+    const unread = w.segment('unread');
+    w.commit(unread, 2);
+    await w.writeBack.drain(unread);
+    expect(w.buffer.keptBytes).toBe(0);
+    const left = await followed(w, 'left', 2);
+    for (let round = 0; round < 10; round++) {
+      w.commit(left, 2);
+      await w.writeBack.drain(left);
     }
-    expect(w.writeBack.keptBytes).toBe(0);
+    expect(w.buffer.keptBytes).toBe(0);
   });
 
-  test('takes at most half of the limit, oldest out first, and gives way to unwritten data', async () => {
+  test('takes about half of the limit, oldest out first, and gives way to unwritten data', async () => {
     const w = setUp();
     const all = [];
-    for (const id of 'abcde') all.push(await followed(w, id, 3));
-    expect(all.map(({ log }) => log.tail.keptBytes / BATCH_BYTES)).toEqual([0, 0, 3, 3, 3]);
+    for (const id of 'abcdef') all.push(await followed(w, id, 3));
+    expect(all.map(({ log }) => log.tail.holds(BATCH_BYTES))).toEqual([false, false, true, true, true, true]);
     const { free } = blockCalls(w.disk, 'write');
     const busy = w.segment('busy');
     while (!w.writeBack.full) {
       w.commit(busy, 1);
-      expect(w.writeBack.heldBytes + w.writeBack.keptBytes).toBeLessThanOrEqual(40 * BATCH_BYTES);
+      expect(w.buffer.residentBytes).toBeLessThanOrEqual(41 * BATCH_BYTES);
     }
-    expect(w.writeBack.keptBytes).toBe(0);
+    expect(w.buffer.keptBytes).toBe(0);
     await free();
     await w.nothingIsLost();
   });
@@ -600,7 +615,7 @@ describe('written data', () => {
     const w = setUp();
     const [a, b] = [await followed(w, 'a', 3), await followed(w, 'b', 2)];
     w.writeBack.drop(a);
-    expect(w.writeBack.keptBytes).toBe(2 * BATCH_BYTES);
+    expect(w.buffer.keptBytes).toBe(2 * BATCH_BYTES);
     b.log.commitInFile([batchAt(3)], 4);
     w.commit(b, 1);
     expect(recent(b, 1)).toBeUndefined();

@@ -129,7 +129,7 @@ export class NodeFormat {
     this.#row?.take('', { format: FORMAT }, revision);
     // a node on its own raises it with its first start, which is no news
     const level = this.#others.size === 0 ? 'debug' : 'info';
-    this.#options.logger[level]({ format: FORMAT }, 'the format has risen: nodes of the previous release cannot return');
+    this.#options.logger[level]({ format: FORMAT }, 'the format has risen: nodes that do not know it cannot return');
   }
 
   /**

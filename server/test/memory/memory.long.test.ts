@@ -83,8 +83,7 @@ test('a total lowers the pools, except for the memory engine and explicit settin
   return withNode({ sets: [...SMALL, ...explicit, 'brokers.amqp.maxMessageBytes=40MiB'] }, async (node) => {
     expect(await limitsOf(node)).toMatchObject({
       'node.requests': 32,
-      'engines.local.ring': 32,
-      'engines.local.tail': 40,
+      'engines.local.log-buffer': 72,
       'engines.memory.records': 256,
       'brokers.kafka.responses': 16,
       'brokers.mqtt.name-index': 12,

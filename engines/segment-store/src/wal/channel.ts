@@ -1,5 +1,7 @@
+import type { SharedBlocks } from '../buffer/blocks.ts';
+
 /**
- * State shared by the main thread and the WAL worker: the ring buffer that entries are copied into, a few counters, and
+ * State shared by the main thread and the WAL worker: the log buffer that entries are copied into, a few counters, and
  * the messages between them. The counters are 32 bits wide and wrap around. The ring is smaller than 2^31 bytes, so
  * their differences are exact.
  */
@@ -24,18 +26,17 @@ export const CONTROL = {
    * flight.
    */
   told: 8,
-  /** Current size of the ring within its memory. It grows only while the ring is empty. */
-  ringBytes: 9,
-  /** 1 if the next entry is at the start of the ring. Set only while the ring is empty, and cleared by the worker. */
-  rewound: 10,
 } as const;
 
-export const CONTROL_INTS = 11;
+export const CONTROL_INTS = 9;
 
 export interface WorkerStart {
-  readonly ring: SharedArrayBuffer;
+  /** The first entry is at address 0. */
+  readonly buffer: SharedBlocks;
   readonly control: SharedArrayBuffer;
   readonly fs: { readonly module: string; readonly options: unknown };
+  /** Whether the files are real ones, which are written past the page cache. */
+  readonly bypassesCache: boolean;
   readonly dir: string;
   readonly fileBytes: number;
   readonly generation: number;
@@ -57,7 +58,7 @@ export type ToWorker =
    * Sent after a failure: discard everything published so far, and continue at `position` in the most recently granted
    * file.
    */
-  | { readonly kind: 'resume'; readonly position: number; readonly published: number; readonly ringOffset: number }
+  | { readonly kind: 'resume'; readonly position: number; readonly published: number; readonly address: number }
   /** Treat the files up to this sequence number as full, whenever another is granted. */
   | { readonly kind: 'leave'; readonly sequence: number }
   /** Disk space may be available again. */

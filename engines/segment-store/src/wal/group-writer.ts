@@ -1,5 +1,6 @@
 import type { SyncFileSystem } from '@robustmq/core/internal/runtime';
-import { CONTROL, type FileGrant, type WorkerStart } from './channel.ts';
+import { Blocks } from '../buffer/blocks.ts';
+import type { FileGrant, WorkerStart } from './channel.ts';
 import { GROUP_HEADER_BYTES, groupFileBytes, HeaderWriter, SECTOR_BYTES } from './frames.ts';
 
 /**
@@ -29,15 +30,14 @@ export interface CompletedFile {
 export class GroupWriter {
   readonly #fs: SyncFileSystem;
   readonly #start: WorkerStart;
-  readonly #ring: Uint8Array;
-  readonly #control: Int32Array;
+  readonly #blocks: Blocks;
   readonly #header = new HeaderWriter();
   readonly #padding = new Uint8Array(SECTOR_BYTES);
   readonly #zeros = new Uint8Array(ZERO_BYTES);
   readonly #granted: FileGrant[] = [];
   #file: { readonly fd: number; readonly grant: FileGrant; zeroed: number } | undefined;
   #completed: CompletedFile | undefined;
-  #ringOffset = 0;
+  #address = 0;
   #position: number;
   /** The end of what is durable; below #position after a failure. */
   #end: number;
@@ -48,8 +48,7 @@ export class GroupWriter {
   constructor(fs: SyncFileSystem, start: WorkerStart) {
     this.#fs = fs;
     this.#start = start;
-    this.#ring = new Uint8Array(start.ring);
-    this.#control = new Int32Array(start.control);
+    this.#blocks = new Blocks(start.buffer);
     this.#position = start.position;
     this.#end = start.position;
   }
@@ -74,13 +73,11 @@ export class GroupWriter {
     this.#leaveThrough = sequence;
   }
 
-  resume(position: number, ringOffset: number): void {
+  resume(position: number, address: number): void {
     // the main thread has retired every file that it granted before it learned of the failure
     this.#granted.length = 0;
     this.#position = position;
-    this.#ringOffset = ringOffset;
-    // this offset is newer than a rewind that preceded the failure
-    Atomics.store(this.#control, CONTROL.rewound, 0);
+    this.#address = address;
   }
 
   /** The file that was completed since the last call, if any. */
@@ -125,11 +122,14 @@ export class GroupWriter {
       bytes,
     });
     const total = groupFileBytes(bytes);
-    if (Atomics.exchange(this.#control, CONTROL.rewound, 0) === 1) this.#ringOffset = 0;
-    const ringBytes = Atomics.load(this.#control, CONTROL.ringBytes);
-    const first = Math.min(bytes, ringBytes - this.#ringOffset);
-    const pieces: Uint8Array[] = [this.#header.bytes, this.#ring.subarray(this.#ringOffset, this.#ringOffset + first)];
-    if (first < bytes) pieces.push(this.#ring.subarray(0, bytes - first));
+    const pieces: Uint8Array[] = [this.#header.bytes];
+    let address = this.#address;
+    for (let left = bytes; left > 0;) {
+      const run = this.#blocks.runAt(address, left);
+      pieces.push(this.#blocks.bytes.subarray(address, address + run));
+      address = this.#blocks.after(address, run);
+      left -= run;
+    }
     const padding = total - GROUP_HEADER_BYTES - bytes;
     if (padding > 0) pieces.push(this.#padding.subarray(0, padding));
     // nothing at this offset was ever acknowledged, so a group that ran out of space can be rewritten here
@@ -137,7 +137,7 @@ export class GroupWriter {
     this.#mapNoSpace(() => this.#fs.writev(fd, pieces, this.#offset));
     this.#offset += total;
     this.#file.zeroed = Math.max(this.#file.zeroed, this.#offset);
-    this.#ringOffset = (this.#ringOffset + bytes) % ringBytes;
+    this.#address = address;
     this.#position += bytes;
     this.#end = this.#position;
   }

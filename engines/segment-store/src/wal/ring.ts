@@ -1,11 +1,11 @@
+import type { Blocks } from '../buffer/blocks.ts';
+import type { LogBuffer } from '../buffer/log-buffer.ts';
 import { CONTROL, CONTROL_INTS } from './channel.ts';
 
 /** Publish early at this many bytes, so that the worker writes while the main thread is still filling the ring. */
 const EARLY_PUBLISH_BYTES = 24 * 1024;
 /** From this size on, a faster copy outweighs the cost of a call into native code. */
 const NATIVE_COPY_BYTES = 160;
-/** Past this offset, an empty ring returns to its start, so that a light load makes little of its memory resident. */
-const REWIND_BYTES = 256 * 1024;
 
 /** A snapshot of the worker's progress. */
 export interface Progress {
@@ -16,77 +16,75 @@ export interface Progress {
   offset: number;
 }
 
-/** The main thread's end of the ring buffer. Bytes are freed once the worker has made them durable. */
+/** The main thread's end of the ring: the part of the log buffer whose entries have not settled. */
 export class Ring {
-  readonly memory: SharedArrayBuffer;
+  readonly buffer: LogBuffer;
   readonly control: SharedArrayBuffer;
-  readonly #bytes: Buffer;
+  readonly maxBytes: number;
+  readonly #blocks: Blocks;
   readonly #ints: Int32Array;
-  /** The part of the memory in use. The OS does not back pages that were never written. */
   #size: number;
-  #at = 0;
-  #residentBytes = 0;
-  #free: number;
+  /** The addresses of the first unsettled byte and of the next write. The ring holds both of their blocks. */
+  #oldest: number;
+  #at: number;
+  #blockEnd: number;
+  #unsettled = 0;
   #written = 0;
   #published = 0;
 
   /** The ring starts at `bytes` and grows to `maxBytes` when a single write needs more. */
-  constructor(bytes: number, maxBytes: number = bytes) {
-    this.memory = new SharedArrayBuffer(maxBytes);
+  constructor(buffer: LogBuffer, bytes: number, maxBytes: number = bytes) {
+    this.buffer = buffer;
     this.control = new SharedArrayBuffer(4 * CONTROL_INTS);
-    this.#bytes = Buffer.from(this.memory);
+    this.maxBytes = maxBytes;
+    this.#blocks = buffer.blocks;
     this.#ints = new Int32Array(this.control);
     this.#size = bytes;
-    this.#ints[CONTROL.ringBytes] = bytes;
-    this.#free = bytes;
+    this.#oldest = buffer.take() * this.#blocks.blockBytes;
+    this.#at = this.#oldest;
+    this.#blockEnd = this.#at + this.#blocks.blockBytes;
   }
 
-  /** The part that has ever been written. */
-  get residentBytes(): number {
-    return this.#residentBytes;
+  /** Where in the buffer the next write begins. */
+  get address(): number {
+    return this.#at;
   }
 
   get free(): number {
-    return this.#free;
+    // a write that fills a block takes the next one
+    return Math.min(this.#size - this.#unsettled, this.buffer.availableBytes + this.#blockEnd - this.#at - 1);
   }
 
-  /** Whether `bytes` can be written now. The ring can grow only while it is empty. */
+  /** Whether `bytes` can be written now. The ring grows only while it is empty. */
   fits(bytes: number): boolean {
-    if (bytes <= this.#free) return true;
-    if (this.#free < this.#size || bytes > this.#bytes.length) return false;
-    // the worker has consumed everything, and reloads the size before it reads again
-    this.#size = this.#bytes.length;
-    this.#free = this.#size;
-    Atomics.store(this.#ints, CONTROL.ringBytes, this.#size);
-    return true;
+    if (bytes > this.#size && bytes <= this.maxBytes && this.#unsettled === 0) this.#size = this.maxBytes;
+    return bytes <= this.free;
   }
 
   /** The caller must have checked with `fits` that there is space. */
   write(from: Uint8Array): void {
-    const untilWrap = this.#size - this.#at;
-    if (from.length <= untilWrap) this.#copy(from, this.#at);
-    else {
-      this.#copy(from.subarray(0, untilWrap), this.#at);
-      this.#copy(from.subarray(untilWrap), 0);
+    const { bytes } = this.#blocks;
+    for (let done = 0; done < from.length;) {
+      const run = Math.min(from.length - done, this.#blockEnd - this.#at);
+      // `set` copies into shared memory one byte or word at a time
+      if (run === from.length && run < NATIVE_COPY_BYTES) bytes.set(from, this.#at);
+      else bytes.copy.call(from, bytes, this.#at, done, done + run);
+      done += run;
+      this.skip(run);
     }
-    this.skip(from.length);
-  }
-
-  /**
-   * `set` copies into shared memory with atomic operations, byte by byte unless source and target have the same
-   * alignment. `fill` with a value of the range's length is a plain `memcpy`.
-   */
-  #copy(from: Uint8Array, at: number): void {
-    this.#residentBytes = Math.max(this.#residentBytes, at + from.length);
-    if (from.length < NATIVE_COPY_BYTES) this.#bytes.set(from, at);
-    else this.#bytes.fill(from, at, at + from.length);
   }
 
   skip(bytes: number): void {
-    this.#at += bytes;
-    if (this.#at >= this.#size) this.#at -= this.#size;
-    this.#free -= bytes;
+    const { blockBytes } = this.#blocks;
+    this.#unsettled += bytes;
     this.#written += bytes;
+    this.#at += bytes;
+    while (this.#at >= this.#blockEnd) {
+      const next = this.buffer.take();
+      this.#blocks.link(this.#blockEnd / blockBytes - 1, next);
+      this.#at += next * blockBytes - this.#blockEnd;
+      this.#blockEnd = (next + 1) * blockBytes;
+    }
   }
 
   /** True if the worker is idle and enough bytes are unpublished to be worth a write. */
@@ -112,12 +110,16 @@ export class Ring {
     this.wake();
   }
 
-  /** Frees all but the last `left` bytes. */
+  /** Gives up all but the last `left` bytes. */
   consumed(left: number): void {
-    this.#free = this.#size - left;
-    if (left > 0 || this.#at < REWIND_BYTES) return;
-    this.#at = 0;
-    Atomics.store(this.#ints, CONTROL.rewound, 1);
+    const blocks = this.#blocks;
+    while (this.#unsettled > left) {
+      const block = blocks.blockAt(this.#oldest);
+      const run = blocks.runAt(this.#oldest, this.#unsettled - left);
+      this.#unsettled -= run;
+      this.#oldest = blocks.after(this.#oldest, run);
+      if (blocks.blockAt(this.#oldest) !== block) this.buffer.leave(block);
+    }
   }
 
   /**
@@ -144,7 +146,7 @@ export class Ring {
     Atomics.store(this.#ints, CONTROL.told, 0);
   }
 
-  mark(): { readonly published: number; readonly ringOffset: number } {
-    return { published: this.#written | 0, ringOffset: this.#at };
+  mark(): { readonly published: number; readonly address: number } {
+    return { published: this.#written | 0, address: this.#at };
   }
 }

@@ -13,7 +13,7 @@ export class WalWorker {
   #entered = 0;
   #granted: number[] = [];
 
-  constructor(ring: Ring, start: Omit<WorkerStart, 'ring' | 'control'>) {
+  constructor(ring: Ring, start: Omit<WorkerStart, 'buffer' | 'control'>) {
     const { port1, port2 } = new MessageChannel();
     this.#ring = ring;
     this.#port = port1;
@@ -21,7 +21,7 @@ export class WalWorker {
       new URL(import.meta.url.endsWith('.ts') ? './worker.ts' : './worker.js', import.meta.url),
       {
         name: 'robustmq-wal',
-        workerData: { ...start, ring: ring.memory, control: ring.control, port: port2 },
+        workerData: { ...start, buffer: ring.buffer.blocks.shared, control: ring.control, port: port2 },
         transferList: [port2],
         // do not inherit the main thread's flags, such as those of a test runner or debugger
         execArgv: [],

@@ -100,6 +100,7 @@ export class Wal {
     this.#durable = { position: options.position, sequence: 0, offset: 0 };
     this.#lastProgressEnd = options.position;
     this.#ready = new ReadyQueue(options.ring);
+    options.ring.buffer.onReleased = () => this.#ready.wake();
     options.worker.listen((message) => this.#onMessage(message));
     this.#grant();
   }
@@ -132,7 +133,10 @@ export class Wal {
     return this.#ready.empty && this.hasRoom(bodyBytes) ? undefined : this.#ready.wait(entryBytes(bodyBytes));
   }
 
-  /** Writes one append to the ring, which must have space for it. `pending` settles later. */
+  /**
+   * Writes one append to the ring, which must have space for it. `pending` settles later.
+   * @returns the address of the batches in the log buffer, where they are at least until then
+   */
   append(
     number: number,
     epoch: number,
@@ -141,13 +145,15 @@ export class Wal {
     batches: readonly Uint8Array[],
     bytes: number,
     pending: Pending,
-  ): void {
+  ): number {
     let crc = 0;
     // `for…of` allocates its iterator and results here
     for (let at = 0; at < batches.length; at++) crc = crc32cSmall(batches[at] ?? EMPTY_BYTES, 0, BATCH_HEAD_BYTES, crc);
     this.#writeHeader(KIND.append, batches.length, number, epoch, offset, count, bytes, crc);
+    const { address } = this.#ring;
     for (let at = 0; at < batches.length; at++) this.#ring.write(batches[at] ?? EMPTY_BYTES);
     this.#finish(bytes, pending);
+    return address;
   }
 
   /** Writes any other kind of entry, waiting for space if necessary. Resolves when it is durable. */

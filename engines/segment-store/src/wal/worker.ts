@@ -4,6 +4,7 @@
  */
 import { type MessagePort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import type { SyncFileSystem } from '@robustmq/core/internal/runtime';
+import { withoutPageCache } from '../uncached/log-files.ts';
 import { CONTROL, type FromWorker, type ToWorker, type WorkerStart } from './channel.ts';
 import { GroupWriter, NoSpaceError } from './group-writer.ts';
 
@@ -13,7 +14,8 @@ const control = new Int32Array(start.control);
 const module: { createSyncFileSystem(options: unknown): SyncFileSystem | Promise<SyncFileSystem> } = await import(
   start.fs.module
 );
-const writer = new GroupWriter(await module.createSyncFileSystem(start.fs.options), start);
+const fs = await module.createSyncFileSystem(start.fs.options);
+const writer = new GroupWriter(start.bypassesCache ? withoutPageCache(fs) : fs, start);
 let published = 0;
 let messageCount = 0;
 /** While true, the worker cannot proceed until it receives a message. */
@@ -71,7 +73,7 @@ function readMessages(): void {
     else if (message.kind === 'resume') {
       failed = false;
       published = message.published;
-      writer.resume(message.position, message.ringOffset);
+      writer.resume(message.position, message.address);
     }
   }
 }
