@@ -105,6 +105,11 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     needs: ['commands etcd'],
   },
   failover: { what: 'time until two nodes take over the shards of a killed third', file: 'cluster/failover.ts' },
+  opening: {
+    what: 'one record to each of 10,000 shards from a client with few in flight: open, new, and after a restart',
+    passLimit: 'twice the time for open shards',
+    file: 'cluster/opening.ts',
+  },
   idle: { what: 'three idle nodes with 100,000 shards: processor time and cluster status', file: 'cluster/idle.ts' },
   cluster: {
     what: 'a three-node journal cluster compared with three standalone nodes and three Kafka brokers',

@@ -4,9 +4,6 @@ import type { ClusterNodes } from '../../test/support/cluster-nodes.ts';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { until } from '../../test/support/wait.ts';
 
-/** Connections per node. */
-const CONNECTIONS = 64;
-
 export interface Shards {
   readonly topic: string;
   /** How many shards, counted from the first. */
@@ -14,6 +11,8 @@ export interface Shards {
   readonly living: readonly number[];
   /** Shards per Produce request; 1 by default. */
   readonly perRequest?: number;
+  /** For each node, each with one request in flight; 64 by default. */
+  readonly connections?: number;
 }
 
 /** Returns each shard's owner, once all owners are in `living`. */
@@ -29,7 +28,7 @@ export async function liveOwners(nodes: ClusterNodes, target: Shards): Promise<n
 
 /** Like a producer, writes to the shards that have a live owner while it waits for the others to get one. */
 export async function writeToShards(nodes: ClusterNodes, target: Shards): Promise<void> {
-  const { perRequest = 1 } = target;
+  const { perRequest = 1, connections = 64 } = target;
   const left = new Set(Array.from({ length: target.shards }, (_, partition) => partition));
   const batch = encodeBatch([{ timestamp: Date.now(), key: null, value: Buffer.alloc(1000) }]);
   const write = async (id: number, partitions: number[]): Promise<void> => {
@@ -43,7 +42,7 @@ export async function writeToShards(nodes: ClusterNodes, target: Shards): Promis
     const found = await ownersOf(nodes, target);
     const writing = target.living.flatMap((id) => {
       const own = [...left].filter((partition) => found[partition] === id);
-      return Array.from({ length: Math.min(CONNECTIONS, Math.ceil(own.length / perRequest)) }, () => write(id, own));
+      return Array.from({ length: Math.min(connections, Math.ceil(own.length / perRequest)) }, () => write(id, own));
     });
     await Promise.all(writing);
     return left.size === 0;

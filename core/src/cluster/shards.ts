@@ -7,13 +7,14 @@ import { readStoredEpochs } from '../chain/stored-epochs.ts';
 import { notOwner, ownerDown, ownerUnknown } from '../membership/errors.ts';
 import { Pace } from '../runtime/async/pace.ts';
 import { StorageError } from '../runtime/errors.ts';
-import { type HandoverListener, ShardLog } from '../shard/log.ts';
+import { type LogListener, ShardLog } from '../shard/log.ts';
 import type { LogEnvironment } from '../shard/log-parts.ts';
 import { LogShard } from '../shard/shard.ts';
 import type { Topic } from '../topic.ts';
 import { unknownTopic } from '../topics/changes.ts';
 import type { TopicTable } from '../topics/table.ts';
 import { Followers } from './followers.ts';
+import { OpenAhead } from './open-ahead.ts';
 import { RoutedShard } from './routed-shard.ts';
 
 /** How many shards of each instance a bulk open handles concurrently, so that other opens can interleave. */
@@ -30,7 +31,9 @@ export class Shards {
   #storedEpochs = new Map<string, number[]>();
   /** Shared by all shards of this node that were never written. */
   readonly #ownerOfUnwritten: ShardOwner;
-  readonly #handovers: HandoverListener = {
+  readonly #openAhead: OpenAhead;
+  readonly #listener: LogListener = {
+    firstAppend: ({ topic }) => this.#openAhead.onFirstAppend(topic),
     leaving: async ({ topic, index }) => {
       if (this.#followers.has(topic.id)) await this.#followers.leaving(this.shard(topic, index));
     },
@@ -43,6 +46,7 @@ export class Shards {
     this.#environment = environment;
     this.#allocateProducerId = allocateProducerId;
     this.#table = table;
+    this.#openAhead = new OpenAhead(environment.clock, (topic) => this.#ownLogs(topic));
     this.#ownerOfUnwritten = { node: environment.nodeId, epoch: 0, unavailable: undefined };
   }
 
@@ -157,7 +161,10 @@ export class Shards {
       this.#followers.grown(topic, (index) =>
         cluster?.owns(topic.id, index) === false ? undefined : this.shard(topic, index),
       );
-    if (type === 'deleted') this.#storedEpochs.delete(topic.id);
+    if (type === 'deleted') {
+      this.#storedEpochs.delete(topic.id);
+      this.#openAhead.forget(topic.id);
+    }
     const shards = this.#shards.get(topic.id);
     if (shards === undefined) return;
     if (type !== 'deleted') {
@@ -204,19 +211,26 @@ export class Shards {
     if (to !== undefined) this.#handOver(this.shard(topic, index), to);
   }
 
+  /** Ends early if the topic is deleted or the node stops. */
+  *#ownLogs(topic: Topic): Iterable<ShardLog> {
+    const isOver = (): boolean => this.#environment.signal.aborted || this.#table.byId(topic.id) === undefined;
+    for (let index = 0; index < topic.shards && !isOver(); index++)
+      if (this.owns({ topic, index })) yield this.shard(topic, index).log;
+  }
+
   /** A log stops when ownership is lost. If this node owns the shard again, this starts a new log. */
   #restartLogIfOwned(shard: LogShard): void {
     const { cluster } = this.#environment;
     const { log } = shard;
     const hasLostOwnership = log.phase === 'stopped' && log.unavailable?.code === 'NOT_OWNER';
     if (!hasLostOwnership || cluster?.owns(log.topic.id, log.index) !== true) return;
-    shard.log = new ShardLog(this.#environment, log.topic, log.index, this.#handovers);
+    shard.log = new ShardLog(this.#environment, log.topic, log.index, this.#listener);
     this.#followers.gained(shard);
   }
 
   #newLog(topic: Topic, index: number): ShardLog {
     const { cluster, signal } = this.#environment;
-    const log = new ShardLog(this.#environment, topic, index, this.#handovers);
+    const log = new ShardLog(this.#environment, topic, index, this.#listener);
     // a request that outlives the storage must not open a segment on an engine that is being closed
     if (signal.aborted) log.stop(new StorageError('CLOSED', 'the node is stopping', { where: log.where }));
     else if (cluster?.owns(topic.id, index) === false) log.stop(notOwner(log.where, cluster.ownerOf(topic.id, index)));

@@ -22,6 +22,7 @@ export class Opener {
   #loadedEpoch: number | undefined;
   /** The operator has accepted the loss of what cannot be recovered. */
   #acceptLoss = false;
+  #expectsAppend = false;
   /** Monotonic ms before which opening the shard is not tried again. */
   #retryAt = 0;
   readonly #backoff = new Backoff(FIRST_RETRY_MS, MAX_OPEN_RETRY_MS);
@@ -56,8 +57,13 @@ export class Opener {
     return this.#loaded;
   }
 
-  /** Takes ownership unless this process has it already. @throws the error that makes the shard unavailable */
-  async own(): Promise<void> {
+  /**
+   * Takes ownership unless this process has it already.
+   * @param expectsAppend whether a segment will be opened next, whose row can then share the commit
+   * @throws the error that makes the shard unavailable
+   */
+  async own(expectsAppend = false): Promise<void> {
+    this.#expectsAppend ||= expectsAppend;
     await this.opened();
     if (!this.#state.is('idle')) return;
     // appends that arrived meanwhile continue, or trigger their own attempt
@@ -140,9 +146,10 @@ export class Opener {
         epoch: this.#log.epoch + 1,
         logStart: this.#log.logStart,
         acceptLoss: this.#acceptLoss,
-        next: this.#dispatcher.queue.hasWaiting
-          ? instanceOf(this.#log.environment, this.#log.topic.settings.engine)
-          : undefined,
+        next:
+          this.#dispatcher.queue.hasWaiting || this.#expectsAppend
+            ? instanceOf(this.#log.environment, this.#log.topic.settings.engine)
+            : undefined,
       });
       this.#installRows(taken.rows, taken.logStart);
       this.#state.derived = taken.state;

@@ -1,0 +1,61 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { MemoryMeta } from '@robustmq/core/testing';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { lacksOpenSegment } from '../../src/shard/read/peek.ts';
+import { batch, openMemoryInstance, openNode } from './harness.ts';
+
+const SHARDS = 400;
+
+async function setUp() {
+  const meta = new MemoryMeta();
+  const instance = await openMemoryInstance('memory', meta, 1 << 28);
+  const create = vi.spyOn(instance.engine, 'create');
+  const node = await openNode({ meta, engines: new Map([['memory', instance]]) });
+  onTestFinished(() => node.close());
+  const { storage } = node;
+  const topic = await storage.createTopic('t', { overrides: { shards: SHARDS } });
+  const shards = Array.from({ length: SHARDS }, (_, index) => storage.shard(topic, index));
+  const writeTo = async (some) => {
+    for (const shard of some) await shard.append([batch(['a'])]);
+  };
+  return { storage, topic, shards, create, writeTo };
+}
+
+test('once a client has written to 32 shards, the others get their segments ahead, and only once', async () => {
+  const { shards, create, writeTo } = await setUp();
+  await writeTo(shards.slice(0, 32));
+  await vi.waitUntil(() => !shards.some(lacksOpenSegment), 20_000);
+  expect(await shards.at(-1).offsets()).toMatchObject({ logStart: 0, committed: 0 });
+  await writeTo(shards);
+  expect(create).toHaveBeenCalledTimes(SHARDS);
+  expect(await shards.at(-1).offsets()).toMatchObject({ committed: 1 });
+});
+
+test('appends that race with the opening are stored once, each in one segment', async () => {
+  const { shards, create } = await setUp();
+  await Promise.all(
+    [shards, shards.toReversed()].map(async (all) => {
+      for (const shard of all) await shard.append([batch(['a'])]);
+    }),
+  );
+  const ends = await Promise.all(shards.map(async (shard) => (await shard.offsets()).committed));
+  expect([new Set(ends), create.mock.calls.length]).toEqual([new Set([2]), SHARDS]);
+});
+
+test('a topic that is written in few shards opens no others', async () => {
+  const { shards, create, writeTo } = await setUp();
+  for (let round = 0; round < 3; round++) await writeTo(shards.slice(0, 31));
+  await sleep(50);
+  expect(create).toHaveBeenCalledTimes(31);
+});
+
+test('a topic that is deleted meanwhile is not opened further', async () => {
+  const { storage, topic, shards, create, writeTo } = await setUp();
+  await writeTo(shards.slice(0, 32));
+  await storage.deleteTopic(topic.name);
+  await sleep(200);
+  const { length } = create.mock.calls;
+  await sleep(200);
+  expect(create).toHaveBeenCalledTimes(length);
+  await expect(shards.at(-1).append([batch(['a'])])).rejects.toMatchObject({ code: 'TOPIC_UNKNOWN' });
+});
