@@ -34,7 +34,14 @@ export interface CheckpointerOptions {
   onTrouble(detail: string | undefined): void;
 }
 
-const PERSIST_CONCURRENCY = 3;
+/**
+ * Each step of a segment waits for a turn of the event loop, which takes tens of milliseconds under load. A round must
+ * end before the WAL is full, so it handles its segments in about this many waves.
+ */
+const WAVES = 12;
+const MIN_CONCURRENCY = 3;
+/** Reads wait behind these syncs in libuv's thread pool. */
+const MAX_CONCURRENCY = 96;
 const SEGMENTS_PER_ROUND = 256;
 const MAX_STRETCH = 4;
 const RETRY_MS = 1000;
@@ -241,7 +248,8 @@ export class Checkpointer {
       // after startup the backlog may be the whole WAL; one segment at a time leaves disk and threads for other work
       const workers = [persist()];
       const expedite = (): void => {
-        while (workers.length < PERSIST_CONCURRENCY) workers.push(persist());
+        const concurrency = Math.min(MAX_CONCURRENCY, Math.max(MIN_CONCURRENCY, dirty.length / WAVES));
+        while (workers.length < concurrency) workers.push(persist());
       };
       if (this.#isFirstRound && files.spare && !this.#closed) this.#expedite = expedite;
       else expedite();
