@@ -4,7 +4,7 @@ import type { Clock } from '../../runtime/world.ts';
 
 /** A turn is wide if it has appends for this many shards, and at most this many bytes for the average one. */
 const WIDE_SHARDS = 64;
-const SMALL_BYTES = 2048;
+const SMALL_BYTES = 8192;
 /** The longest that the appends of a wide turn wait for others. */
 const MAX_WAIT_MS = 25;
 
