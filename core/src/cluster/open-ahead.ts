@@ -3,7 +3,7 @@ import type { Clock } from '../runtime/world.ts';
 import type { ShardLog } from '../shard/log.ts';
 import type { Topic } from '../topic.ts';
 
-/** First appends to this many shards of a topic within `WINDOW_MS` show that a client writes to all of them. */
+/** Appends that wait for this many shards of a topic within `WINDOW_MS` show that a client writes to all of them. */
 const TRIGGER_SHARDS = 32;
 const WINDOW_MS = 60_000;
 /** Concurrent opens share Meta's commits and the engine's syncs. */
@@ -27,8 +27,8 @@ export class OpenAhead {
     this.#ownLogs = ownLogs;
   }
 
-  /** Called when an append waits for the first segment that this node opens in a shard. */
-  onFirstAppend(topic: Topic): void {
+  /** Called when an append waits for a segment that could have been opened ahead. */
+  onWait(topic: Topic): void {
     if (topic.shards <= TRIGGER_SHARDS || topic.internal) return;
     const now = this.#clock.monotonic();
     const known = this.#recent.get(topic.id);
@@ -37,7 +37,10 @@ export class OpenAhead {
     if (++recent.count !== TRIGGER_SHARDS) return;
     // a shard that cannot be opened reports that to its first append
     const open = (log: ShardLog): Promise<void> => log.openAhead().catch(() => {});
-    this.#running = this.#running.then(() => new Pace(this.#clock).map(this.#ownLogs(topic), open, CONCURRENCY));
+    this.#running = this.#running.then(async () => {
+      await new Pace(this.#clock).map(this.#ownLogs(topic), open, CONCURRENCY);
+      this.forget(topic.id);
+    });
   }
 
   forget(topicId: string): void {

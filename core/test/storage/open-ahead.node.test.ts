@@ -59,3 +59,18 @@ test('a topic that is deleted meanwhile is not opened further', async () => {
   expect(create).toHaveBeenCalledTimes(length);
   await expect(shards.at(-1).append([batch(['a'])])).rejects.toMatchObject({ code: 'TOPIC_UNKNOWN' });
 });
+
+test('segments that their engine has sealed by itself are replaced ahead too', async () => {
+  const { shards, create, writeTo } = await setUp();
+  await writeTo(shards);
+  await sleep(50);
+  const writers = shards.map(({ log }) => log.open.writer);
+  for (const writer of writers) await writer.seal();
+  // as the journal refuses the next append
+  for (const { log } of shards.slice(0, 32)) log.open.mustRoll = true;
+  await writeTo(shards.slice(0, 32));
+  await vi.waitUntil(() => create.mock.calls.length === 2 * SHARDS && !shards.some(lacksOpenSegment), 20_000);
+  await writeTo(shards.slice(32));
+  expect(create).toHaveBeenCalledTimes(2 * SHARDS);
+  expect(await shards.at(-1).offsets()).toMatchObject({ logStart: 0, committed: 2 });
+});

@@ -65,6 +65,15 @@ export class OpenSegment {
     this.#clock = clock;
   }
 
+  /** Ask only while core is not sealing it. */
+  get isSealedByEngine(): boolean {
+    try {
+      return this.writer.offsets().sealed;
+    } catch {
+      return false; // the next append finds that the writer has failed
+    }
+  }
+
   /** Whether the segment should be sealed, given a segment size of `bytes`. */
   isFull(bytes: number, recorder: { readonly hasNext: boolean }): boolean {
     if (this.dispatchedBytes === 0 || this.dispatchedBytes < bytes) return false;
