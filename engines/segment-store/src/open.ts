@@ -125,7 +125,7 @@ async function openLocked(
   const ring = new Ring(buffer, settings.ringBytes, maxRingBytes(settings));
   // a simulated or wrapped file system must see every write
   const bypassesCache = storeFiles.unlimited === nodeFileSystem;
-  const thread = bypassesCache ? new PieceThread(buffer) : undefined;
+  const thread = bypassesCache ? new PieceThread(buffer, clock) : undefined;
   const services: { engine?: SegmentStoreEngine } = {};
   const replayedBytes = await replayBacklog(fs, table.all());
   const space = new DiskSpace({

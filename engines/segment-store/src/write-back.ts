@@ -234,7 +234,7 @@ export class WriteBack {
   async #writeOnThread(segment: OpenSegment): Promise<number | undefined> {
     const { thread } = this.#options;
     const { tail, path, hasFileReader } = segment.log;
-    if (thread === undefined || tail.isInLog || tail.bytes < MIN_THREAD_BYTES) return undefined;
+    if (tail.isInLog || tail.bytes < MIN_THREAD_BYTES || thread?.isWorthwhile() !== true) return undefined;
     const [position, bytes] = [tail.start, tail.pieceBytes(thread.maxPieceBytes)];
     const cached = await thread.write({ path, position, ranges: tail.rangesOf(bytes), bypassesCache: !hasFileReader });
     if (cached === undefined) return undefined;

@@ -450,6 +450,17 @@ describe('the number of segments written concurrently', () => {
     await round;
   });
 
+  test('grows with their number, so that a round takes few turns of the event loop', async () => {
+    const w = world();
+    await w.checkpointer.run();
+    const { free, waiting } = held(w, 120);
+    const round = w.checkpointer.run();
+    for (let i = 0; i < 5; i++) await settle();
+    expect(waiting()).toBe(10);
+    await free();
+    await round;
+  });
+
   test('is three during close', async () => {
     const w = world();
     const { free, waiting } = held(w, 5);

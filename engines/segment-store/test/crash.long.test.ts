@@ -4,44 +4,51 @@ import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { batch, create, faulty, open, readAll, snapshot, temporaryDirectory } from './harness.ts';
 
-test('everything acknowledged before a kill is intact and in order, with no extra data in between', async () => {
-  const dir = await temporaryDirectory();
-  const acknowledged = new Map<string, number>();
-  for (let round = 0; round < 3; round++) {
-    const child = spawn(
-      process.execPath,
-      [fileURLToPath(new URL('./crash-child.ts', import.meta.url)), dir, `${round}`],
-      {
-        stdio: ['ignore', 'pipe', 'inherit'],
-      },
-    );
-    let text = '';
-    let lines = 0;
-    const enough = 400 + round * 900;
-    child.stdout.on('data', (piece: Buffer) => {
-      text += piece;
-      lines += piece.toString().split('\n').length - 1;
-      if (lines > enough) child.kill('SIGKILL');
-    });
-    await once(child, 'close');
-    for (const line of text.split('\n').slice(0, -1)) {
-      const [id = '', offset] = line.split(' ');
-      acknowledged.set(id, Math.max(acknowledged.get(id) ?? -1, Number(offset)));
+test.each([
+  ['through', 1],
+  ['past', 13],
+])(
+  'everything acknowledged before a kill is intact and in order, written %s the page cache',
+  async (_, scale) => {
+    const dir = await temporaryDirectory();
+    const acknowledged = new Map<string, number>();
+    for (let round = 0; round < 3; round++) {
+      const child = spawn(
+        process.execPath,
+        [fileURLToPath(new URL('./crash-child.ts', import.meta.url)), dir, `${round}`, `${scale}`],
+        {
+          stdio: ['ignore', 'pipe', 'inherit'],
+        },
+      );
+      let text = '';
+      let lines = 0;
+      const enough = 400 + round * 900;
+      child.stdout.on('data', (piece: Buffer) => {
+        text += piece;
+        lines += piece.toString().split('\n').length - 1;
+        if (lines > enough) child.kill('SIGKILL');
+      });
+      await once(child, 'close');
+      for (const line of text.split('\n').slice(0, -1)) {
+        const [id = '', offset] = line.split(' ');
+        acknowledged.set(id, Math.max(acknowledged.get(id) ?? -1, Number(offset)));
+      }
     }
-  }
-  const { engine } = await open(dir);
-  for (const [id, last] of acknowledged) {
-    const { end } = await engine.recover(id, { epoch: 2 });
-    expect(end).toBeGreaterThan(last);
-    expect(await engine.recover(id, { epoch: 2 })).toEqual({ end });
-    const expected = Array.from({ length: end }, (_, base) => batch(base, 50 + ((base * 37) % 6000)));
-    const reader = await engine.openReader(id);
-    expect((await readAll(reader, 0, 100_000)).equals(Buffer.concat(expected))).toBe(true);
-    expect(Buffer.from(await reader.state()).toString()).toBe(id);
-  }
-  expect(acknowledged.size).toBe(24);
-  await engine.close();
-}, 240_000);
+    const { engine } = await open(dir);
+    for (const [id, last] of acknowledged) {
+      const { end } = await engine.recover(id, { epoch: 2 });
+      expect(end).toBeGreaterThan(last);
+      expect(await engine.recover(id, { epoch: 2 })).toEqual({ end });
+      const expected = Array.from({ length: end }, (_, base) => batch(base, 50 + scale * ((base * 37 * scale) % 6000)));
+      const reader = await engine.openReader(id);
+      expect((await readAll(reader, 0, 100_000)).equals(Buffer.concat(expected))).toBe(true);
+      expect(Buffer.from(await reader.state()).toString()).toBe(id);
+    }
+    expect(acknowledged.size).toBe(24);
+    await engine.close();
+  },
+  240_000,
+);
 
 test('a crash at any write during open or recovery does not change the end', async () => {
   const dir = await temporaryDirectory();

@@ -1,13 +1,15 @@
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { systemClock } from '@robustmq/core';
+import { VirtualClock } from '@robustmq/core/internal/testing';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createSyncFileSystem } from '../../../core/src/runtime/fs/node-sync.ts';
 import { Tail } from '../src/segment/tail.ts';
 import { ALIGNMENT, openUncached } from '../src/uncached/aligned.ts';
 import { withoutPageCache } from '../src/uncached/log-files.ts';
 import { PieceThread } from '../src/uncached/piece-thread.ts';
-import { appendTo, newBuffer, ringIn } from './buffers.ts';
+import { appendTo, newBuffer, ringIn, through } from './buffers.ts';
 import { batch, create, open, readAll, snapshot, temporaryDirectory } from './harness.ts';
 import { errorWithCode } from './scripted-disk.ts';
 
@@ -22,7 +24,8 @@ async function emptyFile() {
 describe('the thread for pieces', () => {
   function setUp() {
     const buffer = newBuffer(10_000, 400);
-    const [ring, tail, thread] = [ringIn(buffer), new Tail(0), new PieceThread(buffer)];
+    const clock = new VirtualClock();
+    const [ring, tail, thread] = [ringIn(buffer), new Tail(0), new PieceThread(buffer, clock)];
     onTestFinished(() => thread.close());
     const write = async (path, bytes, bypassesCache = true) => {
       appendTo(tail, bytes, ring);
@@ -35,7 +38,7 @@ describe('the thread for pieces', () => {
       tail.written(tail.end);
       return outcome;
     };
-    return { write, thread, buffer };
+    return { write, thread, buffer, ring, clock };
   }
 
   test('writes any length at any position, and only partial sectors through the page cache', async () => {
@@ -69,6 +72,18 @@ describe('the thread for pieces', () => {
     expect(fs.readFileSync(path).equals(Buffer.concat([Buffer.from('before'), ...parts]))).toBe(true);
     expect(await thread.writeCopy(`${path}-missing`, 0, parts)).toBe(false);
     expect(buffer.availableBytes).toBe(availableBytes);
+  });
+
+  test('is worthwhile only while the store takes many bytes, through the ring or past it', async () => {
+    const { thread, ring, clock } = setUp();
+    const afterSecondOf = async (megabytes, outside = 0) => {
+      for (let left = megabytes; left > 0; left--) through(new Uint8Array(1 << 20), () => {}, ring);
+      await clock.advance(1000);
+      return thread.isWorthwhile(outside << 20);
+    };
+    expect(thread.isWorthwhile()).toBe(false);
+    for (let second = 0; second < 5; second++) expect(await afterSecondOf(5)).toBe(false);
+    expect([await afterSecondOf(9), await afterSecondOf(0, 9), await afterSecondOf(1)]).toEqual([true, true, false]);
   });
 
   test('uses the page cache when it is asked to', async () => {
@@ -133,7 +148,9 @@ describe('a file of the write-ahead log', () => {
 test('segments that cycle through the log buffer many times are whole for readers, and after a crash', async () => {
   const dir = await temporaryDirectory();
   const config = { tailBytes: 1 << 20, writeBackBytes: 100_000, directWriteBytes: 0 };
-  const { engine } = await open(dir, { config });
+  // time stands still, so the store counts as busy after its first megabytes
+  const { engine } = await open(dir, { config, clock: { ...systemClock, monotonic: () => 0 } });
+  const write = vi.spyOn(PieceThread.prototype, 'write');
   const batchesOf = (id) => Array.from({ length: 400 }, (_, at) => batch(at, ((at + id) * 7919) % 20_000));
   const segments = await Promise.all(
     [0, 1, 2, 3].map(async (id) => ({ id, all: batchesOf(id), writer: await create(engine, `s${id}`) })),
@@ -149,6 +166,7 @@ test('segments that cycle through the log buffer many times are whole for reader
       }
     }),
   );
+  expect(write.mock.settledResults.filter(({ value }) => value !== undefined).length).toBeGreaterThan(10);
   const { engine: restarted } = await open(await snapshot(dir), { config });
   onTestFinished(() => Promise.all([engine.close(), restarted.close()]));
   for (const { id, all } of segments) {

@@ -1,8 +1,12 @@
+import type { Clock } from '@robustmq/core';
 import { JobThread } from '@robustmq/core/internal/runtime';
 import type { LogBuffer } from '../buffer/log-buffer.ts';
 import type { Outcome, Piece } from './piece-worker.ts';
 
 const MAX_PIECE_BYTES = 2 * 1024 * 1024;
+/** A store is busy while it takes this many bytes within `BUSY_MS`. */
+const BUSY_BYTES = 8 * 1024 * 1024;
+const BUSY_MS = 1000;
 
 /**
  * Copies pieces from the log buffer to real segment files on a thread of its own, so that the event loop does not touch
@@ -12,8 +16,13 @@ export class PieceThread {
   readonly maxPieceBytes: number = MAX_PIECE_BYTES;
   readonly #buffer: LogBuffer;
   readonly #thread: JobThread<Piece, Outcome>;
+  readonly #clock: Clock;
+  #bytesOutsideBuffer = 0;
+  #sample: { readonly bytes: number; readonly at: number; readonly isBusy: boolean };
 
-  constructor(buffer: LogBuffer) {
+  constructor(buffer: LogBuffer, clock: Clock) {
+    this.#clock = clock;
+    this.#sample = { bytes: 0, at: clock.monotonic(), isBusy: false };
     this.#buffer = buffer;
     this.#thread = new JobThread({
       name: 'write-back',
@@ -23,6 +32,20 @@ export class PieceThread {
       // a write that was given up could still reach the file, after its blocks have been reused
       timeoutMs: Number.POSITIVE_INFINITY,
     });
+  }
+
+  /**
+   * Whether the store is busy enough for the thread. Otherwise the page cache costs little and serves late readers, and
+   * the thread's memory is saved.
+   * @param bytesOutsideBuffer of an append that does not pass through the ring
+   */
+  isWorthwhile(bytesOutsideBuffer = 0): boolean {
+    this.#bytesOutsideBuffer += bytesOutsideBuffer;
+    const bytes = this.#buffer.takes * this.#buffer.blocks.blockBytes + this.#bytesOutsideBuffer;
+    const at = this.#clock.monotonic();
+    const [taken, ms] = [bytes - this.#sample.bytes, at - this.#sample.at];
+    if (taken >= BUSY_BYTES || ms >= BUSY_MS) this.#sample = { bytes, at, isBusy: taken * BUSY_MS >= BUSY_BYTES * ms };
+    return this.#sample.isBusy;
   }
 
   /** The piece's blocks must stay pinned until this resolves. */
