@@ -42,7 +42,7 @@ export function createMetrics(
   const apis = new Map<string, ApiMetrics>();
   const errors = new Map<number, Counter>();
   metrics.gauge('robust_kafka_connections', 'Open Kafka connections', read.connections);
-  metrics.gauge('robust_kafka_output_bytes', 'Record bytes waiting to be sent to Kafka clients', read.outputBytes);
+  metrics.gauge('robust_kafka_output_bytes', 'Memory of the responses waiting for Kafka clients', read.outputBytes);
   const fetched = (zone: string): Counter =>
     metrics.counter(
       'robust_kafka_fetched_bytes_total',
