@@ -63,6 +63,8 @@ test('data appended while a piece is being written does not count as written', (
   tail.written(35);
   expect([tail.start, tail.memoryStart, tail.bytes, tail.holds(34)]).toEqual([35, 35, 6, false]);
   expect(copyOf(tail, 35).toString()).toBe('second');
+  tail.drop();
+  expect(() => copyOf(tail, 35)).toThrow('does not hold');
 });
 
 test('a load that is written back in time touches few blocks', async () => {
