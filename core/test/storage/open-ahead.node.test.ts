@@ -1,16 +1,18 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { systemClock } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { lacksOpenSegment } from '../../src/shard/read/peek.ts';
+import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { batch, openMemoryInstance, openNode } from './harness.ts';
 
 const SHARDS = 400;
 
-async function setUp() {
+async function setUp(clock = systemClock) {
   const meta = new MemoryMeta();
   const instance = await openMemoryInstance('memory', meta, 1 << 28);
   const create = vi.spyOn(instance.engine, 'create');
-  const node = await openNode({ meta, engines: new Map([['memory', instance]]) });
+  const node = await openNode({ meta, clock, engines: new Map([['memory', instance]]) });
   onTestFinished(() => node.close());
   const { storage } = node;
   const topic = await storage.createTopic('t', { overrides: { shards: SHARDS } });
@@ -73,4 +75,29 @@ test('segments that their engine has sealed by itself are replaced ahead too', a
   await writeTo(shards.slice(32));
   expect(create).toHaveBeenCalledTimes(2 * SHARDS);
   expect(await shards.at(-1).offsets()).toMatchObject({ logStart: 0, committed: 2 });
+});
+
+test('a segment that stays empty is removed, and is not opened ahead again', async () => {
+  let aheadMs = 0;
+  const { shards, writeTo } = await setUp({ ...systemClock, monotonic: () => systemClock.monotonic() + aheadMs });
+  await writeTo(shards.slice(0, 32));
+  await vi.waitUntil(() => !shards.some(lacksOpenSegment), 20_000);
+  const openAfter = async (ms) => {
+    aheadMs += ms;
+    for (const { log } of shards) await upkeep(log);
+    return shards.filter((shard) => !lacksOpenSegment(shard)).length;
+  };
+  expect([await openAfter(60_000), await openAfter(300_000)]).toEqual([SHARDS, 32]);
+  await writeTo(shards.slice(32, 100));
+  await sleep(50);
+  expect(await openAfter(0)).toBe(100);
+  expect(await shards[99].offsets()).toMatchObject({ logStart: 0, committed: 1 });
+});
+
+test('a mirrored shard is not opened ahead, because its copier decides where a segment begins', async () => {
+  const { shards, create } = await setUp();
+  const [{ log }] = shards;
+  log.topic = { ...log.topic, mirror: { state: 'mirroring' } };
+  await log.openAhead();
+  expect(create).not.toHaveBeenCalled();
 });

@@ -14,6 +14,9 @@ import { reclaimOldest, sealReclaimable } from './reclaim.ts';
 import { applyRetention } from './retention.ts';
 import { type RewriteOptions, rewrite, sweepCopies } from './rewrite.ts';
 
+/** A segment that was opened ahead is removed if it stays empty: it costs a recovery, and holds compaction back. */
+const MAX_EMPTY_MS = 300_000;
+
 export async function upkeep(log: ShardLog): Promise<void> {
   if (!isServing(log)) return;
   await rollIfOld(log);
@@ -41,7 +44,11 @@ export async function freeSpace(log: ShardLog): Promise<void> {
 }
 
 async function rollIfOld(log: ShardLog): Promise<void> {
-  if (log.open !== undefined && log.isOld(log.open, log.environment.clock.monotonic())) await log.rollNow();
+  const { open, store } = log;
+  if (open === undefined) return;
+  const now = log.environment.clock.monotonic();
+  const isUnused = open.dispatchedBytes === 0 && now - open.openedAt >= MAX_EMPTY_MS && store.error === undefined;
+  if (isUnused || log.isOld(open, now)) await log.rollNow();
 }
 
 async function deleteExpired(log: ShardLog): Promise<void> {
