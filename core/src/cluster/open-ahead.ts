@@ -27,7 +27,7 @@ export class OpenAhead {
     this.#ownLogs = ownLogs;
   }
 
-  /** Called when an append waits for a segment that could have been opened ahead. */
+  /** Called when an append has waited for a segment that could have been opened ahead. */
   onWait(topic: Topic): void {
     if (topic.shards <= TRIGGER_SHARDS || topic.internal) return;
     const now = this.#clock.monotonic();

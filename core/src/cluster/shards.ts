@@ -33,7 +33,7 @@ export class Shards {
   readonly #ownerOfUnwritten: ShardOwner;
   readonly #openAhead: OpenAhead;
   readonly #listener: LogListener = {
-    waitsForSegment: ({ topic }) => this.#openAhead.onWait(topic),
+    waitedForSegment: ({ topic }) => this.#openAhead.onWait(topic),
     leaving: async ({ topic, index }) => {
       if (this.#followers.has(topic.id)) await this.#followers.leaving(this.shard(topic, index));
     },
