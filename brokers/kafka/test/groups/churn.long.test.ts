@@ -24,7 +24,7 @@ it.each([...new Set([seed, COMMIT_RETRIED_AFTER_JOIN])])(
 it.each([seed, seed + 1, seed + 2])(
   'members of both protocols churn and lose replies: no partition has two readers, and all groups converge (seed %i)',
   (one) => {
-    const report = consumerChurn({ seed: one, members: 200, groups: 40, forMs: 120_000 });
+    const report = consumerChurn({ seed: one, members: 200, groups: 40, forMs: 240_000 });
     expect(report.problems.slice(0, 10)).toEqual([]);
     expect(report.owners).toBeGreaterThan(3);
     expect(report.handovers).toBeGreaterThan(2000);
