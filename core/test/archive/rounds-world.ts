@@ -15,8 +15,8 @@ const ROUND = WITHIN / 2;
 const SHARDS = [0, 1];
 const archive = { to: 'lake', after: 600_000, within: WITHIN, keepLocal: 0 };
 const TOPICS = [
-  { name: 'fast', id: 'fast', shards: SHARDS.length, settings: { ...DEFAULTS, engine: 'disk', archive } },
-  { name: 'direct', id: 'direct', shards: 1, settings: { ...DEFAULTS, engine: 'lake' } },
+  { name: 'fast', id: 'fast', shards: SHARDS.length, origins: {}, settings: { ...DEFAULTS, engine: 'disk', archive } },
+  { name: 'direct', id: 'direct', shards: 1, origins: {}, settings: { ...DEFAULTS, engine: 'lake' } },
 ];
 
 /**

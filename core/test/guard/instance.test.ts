@@ -256,7 +256,7 @@ describe('opening an engine instance', () => {
     await world.clock.advance(10_000);
     expect(logged).toEqual([]);
     ctx?.health({ status: 'ok', detail: '' });
-    expect(logged.splice(0)).toEqual([{ engine: 'hot', status: 'ok', detail: '' }]);
+    expect(logged.splice(0)).toEqual([{ stateOf: 'engine/hot', engine: 'hot', status: 'ok', detail: '' }]);
     ctx?.health({ status: 'full', detail: 'a' });
     ctx?.health({ status: 'full', detail: 'b' });
     await instance.close();
