@@ -74,7 +74,7 @@ export class Watcher {
     client.on('message', (_topic, _payload, packet) => this.packets.push(packet));
   }
 
-  static async open(port: number, filter?: string, options: IClientOptions = {}): Promise<Watcher> {
+  static async open(port: number, filter?: string | string[], options: IClientOptions = {}): Promise<Watcher> {
     const settings = { host: '127.0.0.1', port, protocolVersion: 5, reconnectPeriod: 100, ...options } as const;
     const watcher = new Watcher(await mqtt.connectAsync(settings));
     if (filter !== undefined) await watcher.client.subscribeAsync(filter, { qos: 2, rap: true });

@@ -11,7 +11,7 @@ const EXAMPLES = [
   ['reference/operations/operations.md', 'Start and stop', /ready/],
   ['reference/operations/sizing.md', '# Sizing', /512 ?MiB/],
   ['reference/versioning.md', '# Compatibility', /^\d+\.\d+\.\d+/],
-  ['reference/operations/upgrading.md', 'Upgrade a node', /before-upgrade/],
+  ['reference/operations/upgrading.md', '# Upgrading', /before-upgrade/],
   ['reference/operations/cluster-failures.md', '# When nodes fail', /metadata leader/],
   ['reference/operations/cluster-recovery.md', '# Recovering a cluster', /metadata leader/],
 ] as const;

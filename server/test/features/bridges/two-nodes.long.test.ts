@@ -37,7 +37,11 @@ await Promise.all([
   hub.start([bridgesSetting([{ name: 'circle', address: `127.0.0.1:${edge.port}`, topics: circle }])]),
 ]);
 const KEPT = { clientId: 'watcher', clean: false, properties: { sessionExpiryInterval: 600 } };
-const [here, there] = [await Watcher.open(edge.port, '#', KEPT), await Watcher.open(hub.port, '#')];
+// without `short`, whose retention would end the session if it fell behind
+const WATCHED = [...VERSIONS, 'marker', 'circle', 'growing', 'silent', 'outage', 'once', 'other'].map(
+  (name) => `${name}/#`,
+);
+const [here, there] = [await Watcher.open(edge.port, WATCHED, KEPT), await Watcher.open(hub.port, '#')];
 const payloads = ({ packets }, name) =>
   packets.filter(({ topic }) => topic === name).map(({ payload }) => `${payload}`);
 const distinct = (watcher, name) => [...new Set(payloads(watcher, name))];

@@ -46,7 +46,12 @@ const setups = fc
     }),
   })
   // otherwise the topic is a plain work queue's, if that comes first
-  .filter(({ mapping, rule, defaultDays }) => mapping || defaultDays !== 7 || rule?.shards || rule?.retention);
+  .filter(({ mapping, rule, defaultDays }) => mapping || defaultDays !== 7 || rule?.shards || rule?.retention)
+  // where nothing gives the number of shards, a RocketMQ client that comes first gets four, as the manual says
+  .filter(
+    ({ mapping, rule, defaultShards, others }) =>
+      mapping || rule?.shards || defaultShards > 1 || !others.includes('rocketmq'),
+  );
 
 const samples = await fc.sample(setups, { seed, numRuns: cases(32) });
 
