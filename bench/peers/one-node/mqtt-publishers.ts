@@ -6,7 +6,6 @@ import { PUBACK } from '../../support/mqtt-frames.ts';
 import { paced } from '../../support/paced.ts';
 import { RawMqttClient } from '../../support/raw-mqtt-client.ts';
 
-const PAYLOAD = Buffer.alloc(200, 'x');
 /** A QoS 1 payload ends with the time at which it was sent. */
 export const TIME_BYTES = 8;
 
@@ -14,6 +13,8 @@ export interface MqttShape {
   readonly qos: 0 | 1;
   readonly publishers: number;
   readonly subscribers: number;
+  /** Of a payload; 200 if omitted. */
+  readonly bytes?: number;
   /** Messages per second across all publishers. If omitted, they publish at full speed. */
   readonly rate?: number;
   /** Maximum unacknowledged PUBLISH packets per publisher; 100 if omitted. */
@@ -53,7 +54,7 @@ export async function publish(job: PublishJob): Promise<Published> {
 
 /** Returns a function that publishes, disconnects and resolves to the number of messages. */
 async function connect(job: PublishJob, at: number): Promise<(endAt: number) => Promise<number>> {
-  const { topic, qos, rate, window = 100, isBuffered = false } = job;
+  const { topic, qos, rate, bytes = 200, window = 100, isBuffered = false } = job;
   let sent = 0;
   let acknowledged = 0;
   let wake = (): void => {};
@@ -63,11 +64,12 @@ async function connect(job: PublishJob, at: number): Promise<(endAt: number) => 
     wake();
   });
   peer.isBuffered = isBuffered;
+  const payload = Buffer.alloc(bytes, 'x');
   const packets = Array.from({ length: window * 2 }, (_, id) =>
-    mqttPacket.generate({ cmd: 'publish', topic, payload: PAYLOAD, qos, messageId: id + 1, dup: false, retain: false }),
+    mqttPacket.generate({ cmd: 'publish', topic, payload, qos, messageId: id + 1, dup: false, retain: false }),
   );
   const sendNext = (): boolean => {
-    const packet = packets[sent++ % packets.length] ?? PAYLOAD;
+    const packet = packets[sent++ % packets.length] ?? payload;
     if (qos > 0) packet.writeDoubleLE(sharedNow(), packet.length - TIME_BYTES);
     return peer.send(packet);
   };

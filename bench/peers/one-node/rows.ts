@@ -104,6 +104,7 @@ export const ROWS: readonly Row[] = [
   java('kafka-java-wider', 'defaults, 5,000 partitions', 5000),
   java('kafka-java-wide-buffer', 'buffer of 128 MB, 1,000 partitions', 1000, 'buffer.memory=134217728'),
   mqtt('mqtt-one', 'MQTT QoS 1, one to one', { qos: 1, publishers: 1, subscribers: 1 }),
+  mqtt('mqtt-large', 'MQTT QoS 1, one to one, 50 KB', { qos: 1, publishers: 1, subscribers: 1, bytes: 50_000 }),
   mqtt('mqtt-zero', 'MQTT QoS 0, one to one', { qos: 0, publishers: 1, subscribers: 1 }),
   mqtt('mqtt-fan-in', 'MQTT QoS 1, 100 to one', { qos: 1, publishers: 100, subscribers: 1 }),
   mqtt('mqtt-delay', 'MQTT QoS 1, 100 to one, 10 in flight', { qos: 1, publishers: 100, subscribers: 1, window: 10 }),
@@ -131,8 +132,10 @@ export const ROWS: readonly Row[] = [
   },
   amqp('amqp-one', 'one queue, 100 bytes', { queues: 1, bytes: 100, unconfirmed: 1000 }),
   amqp('amqp-many', 'ten queues, 1 KB', { queues: 10, bytes: 1000, unconfirmed: 100 }),
+  amqp('amqp-large', 'one queue, 50 KB', { queues: 1, bytes: 50_000, unconfirmed: 100 }),
   amqp('amqp-each', 'one message in flight', { queues: 1, bytes: 100, unconfirmed: 1 }),
   rocketmq('rocketmq-remoting', 'remoting, 1 KB', { protocol: 'remoting', bytes: 1000, inFlight: 256 }),
+  rocketmq('rocketmq-large', 'remoting, 50 KB', { protocol: 'remoting', bytes: 50_000, inFlight: 64 }),
   rocketmq('rocketmq-each', 'remoting, one message in flight', { protocol: 'remoting', bytes: 100, inFlight: 1 }),
   rocketmq('rocketmq-grpc', 'gRPC, 1 KB', { protocol: 'grpc', bytes: 1000, inFlight: 64 }),
 ];
