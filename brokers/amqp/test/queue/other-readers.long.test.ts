@@ -7,13 +7,15 @@ import { BUILT_IN, closeTestNodes, openStoreOn } from './test-node.ts';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
+/** A queue tries to trim this often. The idle time between two tries is skipped. */
+const TRIM_MS = 600_000;
 
 /** A queue that has finished three messages, and a reader that is owed them until `reader.from` changes. */
 async function withReader(kind, earlierSettings?) {
   const node = await VirtualNode.open(undefined, BUILT_IN);
   const { clock, storage } = node;
   onTestFinished(() => clock.run(closeTestNodes()));
-  const { store, declare } = openStoreOn(node.contextOf('amqp'), { keepAcknowledgedMs: 600_000 });
+  const { store, declare } = openStoreOn(node.contextOf('amqp'), { keepAcknowledgedMs: TRIM_MS });
   const q = await clock.run(declare('q'));
   if (earlierSettings) await clock.run(storage.alterTopic('q', earlierSettings));
   const reader = { from: 0, isDown: false };
@@ -25,7 +27,7 @@ async function withReader(kind, earlierSettings?) {
   await clock.run(q.putAll('abc'));
   for (let at = 0; at < 3; at++) (await clock.run(q.get())).settle('ack');
   const startAfter = async (ms) => {
-    await clock.advance(ms);
+    for (let passed = 0; passed < ms; passed += TRIM_MS) await clock.skipTo(clock.monotonic() + TRIM_MS);
     return storage.topic('q') ? (await clock.run(node.shard('q').offsets())).logStart : 'deleted';
   };
   return { reader, startAfter, deleteQueue: () => clock.run(store.destroy(q.identity)) };
