@@ -3,6 +3,20 @@ import type { Config, ConfiguredEngine } from '@robustmq/core/internal/config';
 
 const NAME = 'journal';
 
+/**
+ * The journal that a node runs, if any.
+ * @param isMember whether the node is part of a Raft cluster
+ * @param isInUse whether Meta lists segments of the journal
+ */
+export async function journalToRun(
+  config: Config,
+  isMember: boolean,
+  isInUse: () => Promise<boolean>,
+): Promise<ConfiguredEngine | undefined> {
+  const isInCluster = isMember || config.meta.use === 'etcd';
+  return isInCluster && (wantsJournal(config) || (await isInUse())) ? journalOf(config) : undefined;
+}
+
 /** The journal of a cluster node: the configured one, or else a default instance. */
 export async function journalOf({ engines }: Pick<Config, 'engines'>): Promise<ConfiguredEngine> {
   const known = engines.find((engine) => isJournal(engine) || engine.name === NAME);

@@ -9,7 +9,7 @@ import { nodeFeatures } from '../features/registry.ts';
 import { recordEngineOwners } from '../stored/unrecorded-owners.ts';
 import { refuseUnusable } from './config-issues.ts';
 import { handOverShards } from './hand-over.ts';
-import { isJournalInUse, journalOf, wantsJournal, withJournal } from './journal.ts';
+import { isJournalInUse, journalToRun, withJournal } from './journal.ts';
 import { createLogger } from './logger.ts';
 import { memoryPlanOf } from './memory-plan-of.ts';
 import { NodeParts, type NodeWorld } from './node-parts.ts';
@@ -79,9 +79,8 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const { config } = parts;
   await steps.run('the owners of instances', () => recordEngineOwners(common, config.engines, local.data.wasPublic));
   refuseNameClash(config, rows.current);
-  const isInCluster = parts.member !== undefined || config.meta.use === 'etcd';
-  const hasJournal = isInCluster && (wantsJournal(config) || (await steps.run('meta', () => isJournalInUse(meta))));
-  const journal = hasJournal ? await journalOf(config) : undefined;
+  const isInUse = (): Promise<boolean> => steps.run('meta', () => isJournalInUse(meta));
+  const journal = await journalToRun(config, parts.member !== undefined, isInUse);
   const withClusterDefaults = (given: Config): Config => (journal === undefined ? given : withJournal(given, journal));
   const effectiveConfig = withClusterDefaults(config);
   const folders = await steps.run('the directories of the engines', () =>

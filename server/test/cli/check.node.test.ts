@@ -64,3 +64,17 @@ test.each([
 test('check says that it has not compared the configuration with stored data, and which command does', async () => {
   expect((await check('{}')).text).toMatch(/is valid: .*\nNot checked: .*stored topics.*`robust-server start`/);
 });
+
+const ETCD = 'meta: { use: etcd, endpoints: ["http://127.0.0.1:2379"] }';
+
+test.each([
+  ['{}', false],
+  [ETCD, true],
+  [`${ETCD}\ndefaults: { engine: local }`, false],
+  ['meta: { use: raft }', true],
+  ['meta: { addrs: ["127.0.0.1:9646"] }', true],
+])('check lists the journal if the node would run it: %j', async (yaml, hasJournal) => {
+  const { code, text } = await check(yaml);
+  expect(code, text).toBe(0);
+  expect(/engine instances \([^)]*journal\)/.test(text), text).toBe(hasJournal);
+});

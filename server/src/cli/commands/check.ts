@@ -29,7 +29,8 @@ export const check: Command = {
       ...(await tokenWarnings(config)),
     ];
     printWarnings(call, warnings);
-    const engines = config.engines.map(({ name, use, source }) => ({ name, use, source }));
+    const { expectedConfig } = await import('../../node/expected-config.ts');
+    const engines = (await expectedConfig(config)).engines.map(({ name, use, source }) => ({ name, use, source }));
     const brokers = config.brokers.map(({ name, source }) => ({ name, source }));
     const summary =
       `The configuration is valid: ${engines.length} engine instances (${engines.map(({ name }) => name).join(', ')}), ` +
