@@ -38,7 +38,7 @@ const SHARD_TIMEOUT_MS = 10_000;
 const WARN_AFTER_MS = 5000;
 
 export interface TransactionalPublisherOptions<Out> {
-  readonly storage: Pick<StorageAdapter, 'allocateProducerId' | 'shard' | 'topicById'>;
+  readonly storage: Pick<StorageAdapter, 'allocateProducerId' | 'isDeleted' | 'shard' | 'topicById'>;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Resolves when the records are in the coordinator's log. Never resolves if the state was discarded. */
@@ -294,13 +294,12 @@ export class TransactionalPublisher<Out> {
 
   #endInherited(note: TargetNote): void {
     const { storage, clock, store } = this.#options;
-    const since = clock.monotonic();
     const { topicId, shard } = note;
-    this.#end(`${topicId}/${shard}`, since, async () => {
+    this.#end(`${topicId}/${shard}`, clock.monotonic(), async () => {
       const topic = storage.topicById(topicId);
       if (topic !== undefined) await endNotedTransaction(storage.shard(topic, shard), note);
       // a node's metadata may not list a new topic yet
-      else if (clock.monotonic() < since + SHARD_TIMEOUT_MS)
+      else if (!(await storage.isDeleted(topicId)))
         throw new StorageError('TOPIC_UNKNOWN', `no topic ${topicId}`, { retryable: true });
       void store([noteDeletion(note)]);
     });

@@ -1,6 +1,6 @@
 import { readHeader, StorageError, silentLogger, systemClock } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/internal/testing';
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import { openNode } from '../../../../core/test/storage/harness.ts';
 import { withNotes } from '../../src/state/target-notes.ts';
 import { TransactionalPublisher } from '../../src/state/transactional-publisher.ts';
@@ -27,11 +27,12 @@ class Log {
 function createOwner(log, decided, clock = systemClock) {
   const failures = [];
   const refused = [];
+  const warnings = [];
   const across = new TransactionalPublisher(
     {
       storage: node.storage,
       clock,
-      logger: silentLogger,
+      logger: { ...silentLogger, warn: (_, text) => warnings.push(text) },
       store: log.append,
       decide: async (publications, records) => {
         await log.append(records);
@@ -42,7 +43,7 @@ function createOwner(log, decided, clock = systemClock) {
     },
     log.notes,
   );
-  return { across, failures, refused };
+  return { across, failures, refused, warnings };
 }
 
 /** Wraps the shard so that the methods in `names` wait for `gate`. */
@@ -132,6 +133,42 @@ it('the log tracks at most 100 shards, and none after all transactions have ende
   await across.settle();
   expect(log.notes).toEqual([]);
   expect(await visibleKeys(shards)).toEqual(shards.map(() => ['a', 'b']));
+});
+
+it('a new owner drops the note of a deleted topic without a warning', async () => {
+  node = await openNode();
+  const shard = node.storage.shard(await node.storage.createTopic('users'), 0);
+  const log = new Log();
+  const old = createOwner(log, []);
+  old.across.add(message('first', shard));
+  while ((await visibleKeys([shard]))[0].length === 0) await turn();
+  old.across.end();
+  await node.storage.deleteTopic('users');
+  expect(log.notes).toHaveLength(1);
+
+  const clock = new VirtualClock();
+  const { warnings } = createOwner(log, [], clock);
+  for (; log.notes.length > 0; await turn()) await clock.advance(100);
+  expect(warnings).toEqual([]);
+});
+
+it('a new owner keeps the note of a topic that its node does not list yet, and then ends the transaction', async () => {
+  node = await openNode();
+  const shard = node.storage.shard(await node.storage.createTopic('users'), 0);
+  const log = new Log();
+  const decided = [];
+  createOwner(log, decided).across.add(message('first', gated(shard, new Promise(() => {}), 'endTransaction')));
+  while (decided.length === 0) await turn();
+
+  const clock = new VirtualClock();
+  const lagging = vi.spyOn(node.storage, 'topicById').mockReturnValue(undefined);
+  const { warnings } = createOwner(log, decided, clock);
+  for (let i = 0; i < 300; i++, await turn()) await clock.advance(100);
+  expect(warnings).toEqual([expect.stringContaining('readers of the shard are blocked')]);
+  expect(log.notes).toHaveLength(1);
+  lagging.mockRestore();
+  for (; log.notes.length > 0; await turn()) await clock.advance(100);
+  expect(await visibleKeys([shard])).toEqual([['first']]);
 });
 
 it('a limited topic gets as many publications as fit, and the rest are refused together', async () => {
