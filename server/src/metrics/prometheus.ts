@@ -185,7 +185,7 @@ export class PrometheusMetrics implements Metrics {
 
   /**
    * Plug-ins use the same libraries as the built-ins. They may therefore add series to a family of the same type, and
-   * share a series that has the same help.
+   * share a counter or histogram that has the same help. A gauge has only one `read`, so it cannot be shared.
    */
   #clashOf({ name, help, type, plugIn }: Declaration, key: string): Pick<Declaration, 'plugIn'> | undefined {
     const family = this.#families.get(name);
@@ -194,12 +194,13 @@ export class PrometheusMetrics implements Metrics {
     if (family.read !== undefined || family.type !== type)
       return family.declaration.plugIn === plugIn ? undefined : family.declaration;
     const known = family.series.get(key)?.declaration;
-    return known?.plugIn === plugIn || known?.help === help ? undefined : known;
+    return known?.plugIn === plugIn || (type !== 'gauge' && known?.help === help) ? undefined : known;
   }
 
   #reportClash({ name, plugIn }: Declaration, other: Pick<Declaration, 'plugIn'>): void {
     const message = `the metric ${name} is registered by both ${other.plugIn ?? 'the server'} and ${plugIn ?? 'the server'}`;
-    const hint = 'The plug-in must rename its metric. Upgrade it, or remove it from the configuration';
+    const hint =
+      'The plug-in must rename its metric, or label it with ctx.instance if it has several instances. Upgrade it, or remove the instance from the configuration';
     this.#refuse(name, [plugIn, other.plugIn], new RobustError('PLUGIN_NAME_CLASH', message, { hint }));
   }
 

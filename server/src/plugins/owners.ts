@@ -11,9 +11,13 @@ export function isBuiltIn({ source }: Pick<Configured, 'source'>): boolean {
   return source === 'first-party';
 }
 
-/** How errors name a plug-in, such as `the broker stomp (package robust-broker-stomp)`. Undefined for a built-in. */
+/**
+ * Identifies an instance of a plug-in, in errors and as the owner of routes and metrics. Undefined for a built-in.
+ * @example 'the broker stomp (package robust-broker-stomp, instance second)'
+ */
 export function plugInName(kind: PluginKind, configured: Configured): string | undefined {
-  return isBuiltIn(configured) ? undefined : `the ${kind} ${configured.definition.name} (${configured.source})`;
+  const { definition, source, name } = configured;
+  return isBuiltIn(configured) ? undefined : `the ${kind} ${definition.name} (${source}, instance ${name})`;
 }
 
 /**

@@ -21,7 +21,7 @@ export class RouteTable {
   readonly #brokers: { readonly running: Broker; readonly plugIn: string | undefined }[] = [];
 
   /**
-   * Instances of the same broker have the same routes, and the first one answers.
+   * Instances of the same built-in broker have the same routes, and the first one answers.
    * @throws PLUGIN_NAME_CLASH, PLUGIN_INVALID
    */
   add(running: Broker, plugIn: string | undefined): void {
@@ -69,6 +69,6 @@ function clashError(added: Owned<Pattern>, known: Owned<Pattern>): RobustError {
   const describe = ({ route, plugIn }: Owned<Pattern>): string =>
     `${route.method} ${route.path} of ${plugIn ?? 'the server'}`;
   return new RobustError('PLUGIN_NAME_CLASH', `the route ${describe(added)} overlaps with ${describe(known)}`, {
-    hint: 'The plug-in must use another path. Upgrade it, or remove it from the configuration',
+    hint: 'The plug-in must use another path, which includes ctx.instance if it has several instances. Upgrade it, or remove the instance from the configuration',
   });
 }

@@ -13,6 +13,7 @@ const OTHERS: Record<string, (metrics: PrometheusMetrics) => void> = {
     metrics.counter('robust_x', 'Built in').value = 1;
   },
   'the same labels': (metrics) => metrics.gauge('robust_x', 'Built in', () => 1),
+  'the same labels and help': (metrics) => metrics.gauge('robust_x', 'Own', () => 1),
   'changing series': (metrics) => metrics.gauges('robust_x', 'Built in', async () => [{ value: 1, labels: {} }]),
   'the same labels, of another plug-in': (metrics) =>
     metrics.of('the engine vault').gauge('robust_x', 'Vault', () => 1),
@@ -38,6 +39,13 @@ test('a plug-in shares a family with other labels, and a series that the same li
   metrics.of(BOARD).counter('robust_x', 'Own', { instance: 'b' }).value += 5;
   expect(() => metrics.refuseClashes([BOARD])).not.toThrow();
   expect(await samplesOf(metrics)).toEqual(['robust_x{instance="a"} 2', 'robust_x{instance="b"} 5']);
+});
+
+test('an instance that is opened again replaces its own gauge', async () => {
+  const metrics = new PrometheusMetrics();
+  for (const value of [1, 2]) metrics.of(BOARD).gauge('robust_x', 'Own', () => value);
+  expect(() => metrics.refuseClashes([BOARD])).not.toThrow();
+  expect(await samplesOf(metrics)).toEqual(['robust_x 2']);
 });
 
 test.each([

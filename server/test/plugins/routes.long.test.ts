@@ -4,7 +4,7 @@ import { urlOf } from '../support/node-fixture.ts';
 import { brokerOf, Site } from './site.ts';
 
 const [AMQP, BOARD] = ['brokers.amqp.port=0', 'brokers.board.enabled=true'];
-const OF_BOARD = 'of the broker board (package robust-broker-board)';
+const OF_BOARD = 'of the broker board (package robust-broker-board, instance board)';
 
 function routesOf(...lines: string[]): object[] {
   return lines.map((line) => {
@@ -21,7 +21,7 @@ function siteWith(open: (ctx) => Promise<object>): Site {
 
 test("a plug-in's routes are served and listed beside the built-in ones, and get validateOnly", async () => {
   const routes = routesOf('DELETE /api/boards/{id}', 'GET /api/v1/topics/{name}/board', 'PUT /api/overview');
-  const node = await siteWith(async () => ({ routes })).start(AMQP, BOARD, 'brokers.second.use=board');
+  const node = await siteWith(async () => ({ routes })).start(AMQP, BOARD);
   const send = (method: string, path: string) => fetch(urlOf(node) + path, { method });
   const own = async (method: string, path: string) => (await (await send(method, path)).json()).own;
   expect(await own('DELETE', '/api/boards/a%20b/?validateOnly=true')).toEqual({ id: 'a b' });
@@ -57,6 +57,34 @@ test('a route of another plug-in stops the start', async () => {
   await expect(site.start(BOARD, 'brokers.wall.enabled=true')).rejects.toThrow(
     /of the broker wall .* of the broker board/,
   );
+});
+
+const TWO_BOARDS = [BOARD, 'brokers.second.use=board'];
+
+test.each([
+  ['route', async () => ({ routes: routesOf('GET /api/boards/{id}') })],
+  ['metric', async ({ metrics }) => metrics.gauge('robust_board_notes', 'Notes', () => 1)],
+])('two instances of a plug-in with the same %s stop the start', async (kind, open) => {
+  const error = await siteWith(open)
+    .start(...TWO_BOARDS)
+    .then(
+      () => 'started',
+      (error) => error,
+    );
+  expect(error).toMatchObject({ code: 'PLUGIN_NAME_CLASH', hint: expect.stringContaining('ctx.instance') });
+  for (const part of [`the ${kind}`, 'instance board', 'instance second']) expect(error.message).toContain(part);
+});
+
+test('two instances of a plug-in work apart if their routes and labels have the name of the instance', async () => {
+  const node = await siteWith(async ({ instance, metrics }) => {
+    metrics.gauge('robust_board_notes', 'Notes', () => instance.length, { instance });
+    return { routes: routesOf(`GET /api/${instance}/{${instance}}`) };
+  }).start(...TWO_BOARDS);
+  const get = async (path: string) => (await fetch(urlOf(node) + path)).text();
+  for (const name of ['board', 'second']) {
+    expect(JSON.parse(await get(`/api/${name}/7`)).own).toEqual({ [name]: '7' });
+    expect(await get('/metrics')).toContain(`robust_board_notes{instance="${name}"} ${name.length}`);
+  }
 });
 
 test.each(['robust_disk_used_ratio', 'process_cpu_seconds_total'])('the metric %s stops the start', async (name) => {
