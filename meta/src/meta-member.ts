@@ -30,7 +30,7 @@ export interface MetaMember {
   refusedPeers?(): readonly { readonly node: number; readonly why: string }[];
   /** Removes a member permanently. @throws INVALID_ARGUMENT if there is no such member, or no other one */
   remove(id: number): Promise<void>;
-  /** Transfers leadership to `to`, or to the most up-to-date member. */
+  /** Transfers leadership to `to`, or to the most up-to-date member. @throws INVALID_ARGUMENT if `to` is not a voter */
   transfer(to?: number): Promise<void>;
   /** Anyone with the token in this file can join. */
   readonly tokenFile: string;

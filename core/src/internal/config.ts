@@ -1,5 +1,6 @@
 /** Loading the configuration and plug-ins. It loads the YAML parser and the validator. Not public API. */
 
+export { hostPortProblem } from '../config/addresses.ts';
 export type { Config, ConfiguredBroker, ConfiguredEngine } from '../config/config.ts';
 export { Draft, dotted, isObject, type Json, type JsonObject, type Path } from '../config/draft.ts';
 export { isPathSchema } from '../config/formats.ts';

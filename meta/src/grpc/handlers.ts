@@ -32,7 +32,7 @@ export function metaHandlers({ member, admit, feed, clock }: HandlerOptions): Ha
     return { id, seeds: Object.entries(seeds).map(([seed, address]) => ({ id: Number(seed), address })) };
   };
   return {
-    Join: ({ id, ...request }) => join({ ...request, ...(id > 0 && { id }) }),
+    Join: ({ id, ...request }) => join({ ...request, ...(id !== 0 && { id }) }),
     JoinDisposable: ({ disk, format, features }) =>
       join({ disk, format, features, address: '', roles: ['broker'], isDisposable: true }),
     BeginSession: async ({ session }, caller) => {

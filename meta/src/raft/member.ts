@@ -371,8 +371,16 @@ export class Member {
     };
   }
 
-  /** Transfers leadership from the current leader to another voter. @throws META_UNAVAILABLE if there is no leader */
+  /**
+   * Transfers leadership from the current leader to another voter.
+   * @throws INVALID_ARGUMENT if `to` is not a voter, META_UNAVAILABLE if there is no leader
+   */
   async transfer(to?: number): Promise<void> {
+    const { voters } = this.#config.members;
+    if (to !== undefined && !voters.includes(to))
+      throw new StorageError('INVALID_ARGUMENT', `node ${to} is not a metadata voter`, {
+        hint: `The voters are: ${voters.toSorted((a, b) => a - b).join(', ')}`,
+      });
     const { role, leader } = this.#status;
     if (role === 'leader') return this.resign(to);
     if (leader === 0) throw noLeaderError(false);

@@ -9,6 +9,7 @@ import { RaftClient } from './client.ts';
 import { refuseFormerCluster } from './former-cluster.ts';
 import { finishForming } from './forming.ts';
 import { admit, admitted, removeMember } from './join.ts';
+import { invalidRequestRefusal } from './join-check.ts';
 import { formatRefusal } from './join-format.ts';
 import { MemberDirectory, readToken } from './member-directory.ts';
 import type { RaftMetaOptions } from './options.ts';
@@ -78,7 +79,9 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
       letIn: ({ maxNodes, removeReplaced } = {}) =>
         client.letIn(
           async (request) =>
-            (await formatRefusal(client, request)) ?? admit(client, random, request, maxNodes, removeReplaced),
+            invalidRequestRefusal(request) ??
+            (await formatRefusal(client, request)) ??
+            admit(client, random, request, maxNodes, removeReplaced),
         ),
       ...(identity.isForming === true && { formed: () => finishForming(directory, client, options) }),
       refusedPeers: () => client.refusedPeers,

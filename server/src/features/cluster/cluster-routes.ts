@@ -1,4 +1,4 @@
-import { RobustError, StorageError } from '@robustmq/core';
+import { RobustError } from '@robustmq/core';
 import type { ClusterOperator, ClusterStatus } from '@robustmq/core/internal/cluster';
 import type { Problem } from '@robustmq/core/internal/runtime';
 import type { MemberStatus } from '@robustmq/meta';
@@ -257,11 +257,6 @@ function clusterRoutes(app: FastifyInstance, context: AdminContext): void {
       if (member === undefined)
         throw new RobustError('NOT_SUPPORTED', 'the metadata leader is not a member of this cluster', {
           hint: 'etcd elects its own leader; use etcdctl move-leader',
-        });
-      const voters = (await member.status()).members.filter(({ isVoter }) => isVoter).map(({ id }) => id);
-      if (to !== undefined && !voters.includes(to))
-        throw new StorageError('INVALID_ARGUMENT', `node ${to} is not a metadata voter`, {
-          hint: `The voters are: ${voters.join(', ')}`,
         });
       await member.transfer(to);
       return reply.code(204).send();
