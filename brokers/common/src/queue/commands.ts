@@ -4,10 +4,9 @@
  */
 import type { QueueTotals, RecordToWrite, RobustError } from '@robustmq/core';
 import type { Reply } from '../state/reply.ts';
-import type { LetterPlace } from './entries.ts';
+import type { LetterPlace, Retried } from './entries.ts';
 import type { Member } from './queue-state.ts';
 import type { DispatcherEpoch, Source } from './records.ts';
-import type { Retried } from './retried.ts';
 import type { QueueChanges, QueueSettings } from './settings.ts';
 import type {
   Advance,

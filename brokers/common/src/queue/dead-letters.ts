@@ -28,11 +28,12 @@ import { type Ask, type DeadLetterRecord, idOf, type PendingDeadLetters, partsOf
 import { deadLetterTopicOf, type History, historyOf, toDeadLetter, toRetry } from './dead-letter.ts';
 import { checkDeadLetterAuthor } from './dead-letter-author.ts';
 import { deadLetterTargetOf } from './dead-letter-target.ts';
+import type { Retried } from './entries.ts';
 import { letterTopicOf, noteLetters } from './letter-topic.ts';
 import { hasOtherReader } from './other-readers.ts';
 import { sourceOf } from './receive.ts';
 import { HANDLED_PAGE } from './records.ts';
-import { type Retried, readOriginal, readRetried } from './retried.ts';
+import { readOriginal, readRetried } from './retried.ts';
 
 const READ_BYTES = 262_144;
 /** Shards for which the start of the pending dead letters is remembered. */

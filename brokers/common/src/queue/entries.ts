@@ -17,6 +17,12 @@ export interface LetterPlace {
   readonly isOmitted?: true;
 }
 
+/** A message whose content is that of its dead letter. */
+export interface Retried {
+  readonly offset: number;
+  readonly letter: LetterPlace;
+}
+
 export interface Entry {
   readonly offset: number;
   /** `counted` and `dead` are for consumers that keep their own position; see `Window.count`. */
@@ -131,7 +137,7 @@ export class Entries {
   }
 
   /** The first retried letters below `before` that can be delivered now. */
-  deliverableRetried(limit: number, before: number): { readonly offset: number; readonly letter: LetterPlace }[] {
+  deliverableRetried(limit: number, before: number): Retried[] {
     const found = [];
     for (const offset of this.#availableRetried) {
       const entry = offset < before ? this.get(offset) : undefined;
@@ -225,4 +231,8 @@ export class Entries {
     }
     this.#stale.clear();
   }
+}
+
+export function isSamePlace(a: LetterPlace, b: LetterPlace): boolean {
+  return a.topicId === b.topicId && a.shard === b.shard && a.offset === b.offset;
 }

@@ -21,8 +21,9 @@ import { batchesIn, deliveredRecordOf, openBatch } from '../log/records-in.ts';
 import { sizeOf } from '../state/target.ts';
 import { murmur2 } from '../topics/partitioner.ts';
 import type { Ask, Outlook, TakeRequest } from './commands.ts';
+import type { Retried } from './entries.ts';
 import type { Source } from './records.ts';
-import { type Retried, readRetried } from './retried.ts';
+import { readRetried } from './retried.ts';
 import { DEFAULT_MAX_DELIVERIES, type QueueSettings } from './settings.ts';
 import { type DeliverableRange, WINDOW_SIZE } from './window.ts';
 
@@ -232,19 +233,20 @@ async function takeRetried(
   options: ReceiveOptions,
 ): Promise<Received> {
   const found: Found = new Map();
-  const gone: number[] = [];
-  const skipped: number[] = [];
+  const [gone, skipped] = [new Set<number>(), new Set<number>()];
   let bytes = 0;
   for await (const [offset, record] of readRetried(receiver, shard, all.slice(0, options.max))) {
-    if (record === undefined) gone.push(offset);
-    else if (options.matches?.(record) === false) skipped.push(offset);
+    if (record === undefined) gone.add(offset);
+    else if (options.matches?.(record) === false) skipped.add(offset);
     else {
       found.set(offset, { record, batch: encodeBatch([record], { baseOffset: offset }) });
       bytes += sizeOf(record);
       if (bytes >= Math.min(options.maxBytes, MAX_READ_BYTES)) break;
     }
   }
-  const retried = { found: [...found.keys()].sort((a, b) => a - b), gone, skipped };
+  const among = (offsets: Pick<Found, 'has'>): Retried[] =>
+    all.filter(({ offset }) => offsets.has(offset)).sort((a, b) => a.offset - b.offset);
+  const retried = { found: among(found), gone: among(gone), skipped: among(skipped) };
   return await take(receiver, shard, { stretch: { from: 0, to: 0, messages: [] }, retried }, found, settings, options);
 }
 

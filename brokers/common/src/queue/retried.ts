@@ -5,12 +5,7 @@
 import { type Clock, type Shard, type StorageAdapter, StorageError, type StoredRecord } from '@robustmq/core';
 import { recordsAt } from '../log/records-at.ts';
 import { type History, historyOf, toRetry } from './dead-letter.ts';
-import type { LetterPlace } from './entries.ts';
-
-export interface Retried {
-  readonly offset: number;
-  readonly letter: LetterPlace;
-}
+import type { LetterPlace, Retried } from './entries.ts';
 
 interface Readers {
   readonly storage: StorageAdapter;

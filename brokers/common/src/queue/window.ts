@@ -10,7 +10,15 @@
  * blocks no other.
  */
 
-import { type DeadReason, Entries, type Entry, type LetterPlace, pageOf } from './entries.ts';
+import {
+  type DeadReason,
+  Entries,
+  type Entry,
+  isSamePlace,
+  type LetterPlace,
+  pageOf,
+  type Retried,
+} from './entries.ts';
 
 export type { DeadReason } from './entries.ts';
 
@@ -34,7 +42,7 @@ export interface DeliverableRange {
 }
 
 /** What a consumer's node has found when it read retried letters. */
-export type RetriedOffsets = Readonly<Record<'found' | 'gone' | 'skipped', readonly number[]>>;
+export type RetriedOffsets = Readonly<Record<'found' | 'gone' | 'skipped', readonly Retried[]>>;
 
 export interface TakeOptions {
   readonly consumer: string;
@@ -211,10 +219,13 @@ export class Window {
 
   /** Like {@link take}, for retried letters. Those in `gone` no longer exist, and those in `skipped` are not wanted. */
   takeRetried({ found, gone, skipped }: RetriedOffsets, terms: TakeOptions): Taken[] {
-    const deliverable = (offsets: readonly number[]): Entry[] =>
-      offsets.flatMap((offset) => {
+    const deliverable = (read: readonly Retried[]): Entry[] =>
+      read.flatMap(({ offset, letter }) => {
         const entry = this.get(offset);
-        return entry?.letter !== undefined && this.#entries.isDeliverable(entry) ? [entry] : [];
+        // the message may have failed again, and been retried from a later letter, since this one was read
+        return entry?.letter !== undefined && isSamePlace(entry.letter, letter) && this.#entries.isDeliverable(entry)
+          ? [entry]
+          : [];
       });
     this.lost += deliverable(gone).length;
     this.removeAll(deliverable([...gone, ...skipped]));
