@@ -118,6 +118,8 @@ export interface ShardAppendOptions {
   readonly transaction?: number | undefined;
   /** @internal */
   readonly link?: AppendLink | undefined;
+  /** @internal The caller has computed or checked the CRCs in this process, so core need not. */
+  readonly hasValidCrcs?: boolean;
 }
 
 export interface CopyOptions {

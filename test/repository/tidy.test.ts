@@ -97,6 +97,7 @@ const NOT_REGISTRIES = [
   'in-processes.ts runningChildren',
   'thread-heaps.ts workers',
   'time-budget.ts started',
+  'tls-threads.ts threads',
   // state of an object that cannot have a field for it
   'create-topic.ts reported',
   'held-batches.ts references',

@@ -76,7 +76,8 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   crash: {
     what: 'kill -9 of a node under load loses nothing acknowledged',
-    notes: '`--alter` changes engines, `--power-cut` discards unsynced writes (as root), and `--tls` uses TLS',
+    notes:
+      '`--alter` changes engines, `--power-cut` discards unsynced writes (as root), `--tls` uses TLS, and `--many-cores` starts the threads of a large machine',
     inputs: [...NODE, ...amqp, ...rocketmq, 'test/faults/chaos', 'test/faults/crash'],
     run: 'node test/faults/crash/rounds.ts',
   },

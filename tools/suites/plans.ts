@@ -150,6 +150,12 @@ export const ALL: readonly Step[] = [
   { suite: 'three-hosts', minutes: 16 },
   { suite: 'crash-tiers', minutes: 10 },
   { suite: 'crash', flags: ['--rounds', '200', '--seconds', '45', '--tls'], minutes: 10 },
+  {
+    suite: 'crash',
+    label: 'crash-threads',
+    flags: ['--rounds', '200', '--seconds', '45', '--tls', '--many-cores'],
+    minutes: 10,
+  },
   { suite: 'crash', label: 'crash-alter', flags: ['--rounds', '200', '--seconds', '45', '--alter'], minutes: 10 },
   {
     suite: 'crash',

@@ -11,8 +11,9 @@ import { fileURLToPath } from 'node:url';
 import { openListeners } from '@robustmq/broker-common/internal/net';
 import { noopMetrics, silentLogger } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/internal/testing';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { pretendCores } from '../../../test/support/cores.ts';
 import { freePort } from '../../../test/support/free-port.ts';
 
 const pem = (name) => fileURLToPath(new URL(`../../../test/support/certificates/${name}.pem`, import.meta.url));
@@ -70,7 +71,9 @@ async function readText(socket, bytes) {
   return text;
 }
 
-describe('a listener', () => {
+describe.each([2, 8])('a listener on %i cores', (cores) => {
+  beforeEach(() => pretendCores(cores));
+
   test('serves TLS, and advertises the host name that the client used', async () => {
     const { port, listener } = await openEcho({ tls });
     expect(listener).toMatchObject({ protocol: 'echo-tls', setting: 'brokers.echo.listeners.0.port' });

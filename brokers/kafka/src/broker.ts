@@ -1,4 +1,4 @@
-import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import {
   ClientLog,
   ConnectionSet,
@@ -9,8 +9,8 @@ import {
   watchIsolation,
 } from '@robustmq/broker-common/internal/net';
 import type { Broker, BrokerContext, ConnectedClient, Principal, Timer } from '@robustmq/core';
-import { ValidationThread } from '@robustmq/core/internal/batch';
-import { FramePool, MemoryShare, Pace, registerPools } from '@robustmq/core/internal/runtime';
+import { ValidationThreads } from '@robustmq/core/internal/batch';
+import { FramePool, MemoryShare, Pace, registerPools, spareThreads } from '@robustmq/core/internal/runtime';
 import { Identity } from './access/identity.ts';
 import { apis } from './api/registry.ts';
 import { Connection, type ConnectionServices } from './connection.ts';
@@ -20,7 +20,7 @@ import { FilteredTopics } from './filtered/filtered-topics.ts';
 import { TopicPatterns } from './groups/consumer/topic-patterns.ts';
 import { consumerGroups } from './groups/consumer-groups.ts';
 import { createMetrics } from './metrics.ts';
-import { SocketPort } from './net/socket-port.ts';
+import { type ClientStream, SocketPort } from './net/socket-port.ts';
 import { TurnWriter } from './net/turn-writer.ts';
 import { OutputAccount } from './output-account.ts';
 import { TurnBatch } from './produce/turn-batch.ts';
@@ -37,10 +37,10 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
   const { config } = ctx;
   const output = new OutputAccount(config.maxResponseBytes);
   const frames = new FramePool(FREE_FRAME_BYTES);
-  const validation = new ValidationThread(ctx.clock, (err) =>
+  const validation = new ValidationThreads(ctx.clock, spareThreads(), (err) =>
     ctx.logger.warn(
       { err },
-      'the validation thread failed, so the main thread validates Kafka batches until it restarts',
+      'a validation thread failed, so the connections of its Kafka requests are closed, and their clients send them again',
     ),
   );
   const readAhead = new FetchReadAhead(ctx.clock, config.maxResponseBytes / 4);
@@ -90,7 +90,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
   const writer = new TurnWriter();
   const logLimit = new LogLimit(ctx.clock);
 
-  function accept(socket: Socket, from: Peer): void {
+  function accept(socket: ClientStream, from: Peer): void {
     const { host } = from;
     const login = loginFrom('kafka', from);
     const { authenticator, random } = ctx;
@@ -162,7 +162,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     logger: ctx.logger,
     metrics: ctx.metrics,
     // Kafka listeners never use WebSocket
-    connection: (stream, peer) => accept(stream as Socket, peer),
+    connection: (stream, peer) => accept(stream as ClientStream, peer),
   }).catch(async (error: unknown) => {
     filtered.close();
     await coordinators.release();
@@ -211,7 +211,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
 
 interface Client {
   readonly connection: Connection;
-  readonly socket: Socket;
+  readonly socket: Duplex;
   readonly identity: Identity;
   describe(): ConnectedClient;
 }

@@ -280,8 +280,8 @@ export class Connection implements Receiver {
         if (frame === 'full') break;
         if (frame === 'more') needsMoreData = true;
         else {
-          this.#startRequest(frame);
-          if (this.#frames.partial) this.#yieldToOthers(frame);
+          const slot = this.#startRequest(frame);
+          if (this.#frames.partial) this.#yieldToOthers(slot);
         }
       }
       if (this.#remainingRequestsTimer !== undefined && needsMoreData && this.#slots.size === 0) this.close('client');
@@ -298,8 +298,8 @@ export class Connection implements Receiver {
    * Yields to other connections between pipelined requests. Ordinary producers are exempt, because they wait for the
    * disk anyway.
    */
-  #yieldToOthers(taken: Buffer): void {
-    const wasCheap = isProduce(taken) && this.#services.clock.monotonic() - this.#frameSince < CHEAP_MS;
+  #yieldToOthers(taken: Slot): void {
+    const wasCheap = taken.isProduce && this.#services.clock.monotonic() - this.#frameSince < CHEAP_MS;
     if (wasCheap && ++this.#cheapRequests < MAX_CHEAP_REQUESTS) return;
     this.#cheapRequests = 0;
     void this.#budget.betweenRequests()?.then(this.#order.hold());
@@ -371,11 +371,12 @@ export class Connection implements Receiver {
     });
   }
 
-  #startRequest(frame: Buffer): void {
+  #startRequest(frame: Buffer): Slot {
     this.#frameSince = this.#services.clock.monotonic();
     if (this.#slots.size === 0) this.#progressAt = this.#frameSince;
     const slot: Slot = {
       frame,
+      frameBytes: frame.length,
       isProduce: isProduce(frame),
       isFree: false,
       done: false,
@@ -392,6 +393,7 @@ export class Connection implements Receiver {
     if (slot.isProduce) this.#pendingProduces++;
     try {
       this.#dispatcher.start(slot);
+      return slot;
     } catch (error) {
       this.#settle(slot, []);
       throw error;

@@ -132,7 +132,7 @@ export class RequestDispatcher {
     if (!METERED_APIS.has(header.apiKey)) return answer;
     const { recordBytes: bytesOut, records } = slot;
     // the reserved memory can include overhead
-    const bytesIn = Math.min(slot.requestBytes, slot.frame.length);
+    const bytesIn = Math.min(slot.requestBytes, slot.frameBytes);
     const use = header.apiKey === PRODUCE_KEY ? { bytesIn, messagesIn: records } : { bytesOut, messagesOut: records };
     const throttleTimeMs = this.#host.identity.charge(this.#log.clientId ?? '', use);
     if (throttleTimeMs === 0) return answer;

@@ -3,6 +3,8 @@ import type { TimeBudget } from '@robustmq/broker-common/internal/net';
 export interface OrderedStep {
   /** Must not throw. */
   run(): void;
+  /** Called instead of {@link run} if an earlier request has failed. */
+  fail(error: unknown): void;
 }
 
 interface DeferredStep {
@@ -52,6 +54,12 @@ export class RequestOrder {
   inOrder(prepared: Promise<unknown> | undefined, step: OrderedStep): void {
     if (prepared === undefined && !this.hasDeferred) step.run();
     else this.#defer({ isReady: prepared === undefined, step }, prepared);
+  }
+
+  /** Ends the connection's work: no later request may take effect, because it would overtake the failed one. */
+  fail(error: unknown): void {
+    this.#holds++;
+    for (const { step } of this.#deferred.splice(0)) step.fail(error);
   }
 
   #defer(deferred: DeferredStep, prepared: Promise<unknown> | undefined): void {

@@ -1,6 +1,6 @@
 import type { Queues } from '@robustmq/broker-common/internal/queue';
 import type { AccessControl, BrokerContext, DelayedDelivery, MetaQuorum, SchemaCheck } from '@robustmq/core';
-import type { ValidationThread } from '@robustmq/core/internal/batch';
+import type { ValidationThreads } from '@robustmq/core/internal/batch';
 import type { FramePool, MemoryShare } from '@robustmq/core/internal/runtime';
 import type { FetchReadAhead } from './fetch/read-ahead.ts';
 import type { FilteredTopics } from './filtered/filtered-topics.ts';
@@ -25,7 +25,7 @@ export interface Services
   readonly quorum?: (() => Promise<MetaQuorum>) | undefined;
   readonly output: OutputAccount;
   readonly frames: FramePool;
-  readonly validation: Pick<ValidationThread, 'validate'>;
+  readonly validation: Pick<ValidationThreads, 'validate' | 'hasSpareCores'>;
   readonly readAhead: FetchReadAhead;
   readonly fetchSessionMemory: MemoryShare;
   readonly turnBatch: TurnBatch;

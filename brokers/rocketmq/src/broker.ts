@@ -110,7 +110,7 @@ export class RocketBroker implements Broker {
     const setting = `brokers.${instance}`;
     const own =
       protocol === 'grpc'
-        ? { protocol: 'rocketmq', setting, settings: config, alpn: 'h2' }
+        ? { protocol: 'rocketmq', setting, settings: config, alpn: 'h2', needsSocket: true as const }
         : {
             protocol: 'rocketmq-remoting',
             setting: `${setting}.remoting`,

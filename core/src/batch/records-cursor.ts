@@ -28,7 +28,7 @@ export class RecordCursor {
   /** The positions in `bytes` of the current record's attributes and offset delta. */
   attributesAt = 0;
   offsetDeltaAt = 0;
-  #header: BatchHeader;
+  readonly header: BatchHeader;
   readonly #reader: VarintReader;
   #seen = 0;
   #lastDelta = -1;
@@ -53,12 +53,8 @@ export class RecordCursor {
     const header = checkShape(batch, at);
     const stored = batch.subarray(at + BATCH_HEADER_BYTES, at + header.bytes);
     const bytes = unpack(effectiveCodec(header, stored), stored, maxDecompressedBytes);
-    this.#header = header;
+    this.header = header;
     this.#reader = new VarintReader(bytes, 0, bytes.length, (what) => this.#invalid(what));
-  }
-
-  get header(): BatchHeader {
-    return this.#header;
   }
 
   /** The uncompressed records: a view of the batch, or the decompressed data. */
@@ -116,15 +112,6 @@ export class RecordCursor {
     this.#seen = 0;
     this.#lastDelta = -1;
     this.end = 0;
-  }
-
-  /** Moves to before the first record of another uncompressed batch, without allocating. */
-  reuse(batch: Uint8Array, header: BatchHeader): void {
-    this.#header = header;
-    this.#reader.bytes = batch;
-    this.#reader.end = batch.length;
-    this.rewind();
-    this.end = BATCH_HEADER_BYTES;
   }
 
   get headerCount(): number {

@@ -7,15 +7,10 @@ import { decompressAsync } from './codec/async.ts';
 import { decompress, MAX_DECOMPRESSED_BYTES } from './codec/codec.ts';
 import { decompressLz4, decompressLz4Async } from './codec/lz4.ts';
 import { decompressTransiently } from './codec/transient.ts';
-import { BATCH_HEADER_BYTES, BATCH_LOG_OVERHEAD, BATCH_MAGIC, type Codec, codecOf, readHeader } from './header.ts';
+import { BATCH_HEADER_BYTES, type Codec, codecOf, readHeader } from './header.ts';
 import { MAX_HEADERS_IN_BATCH, MAX_HEADERS_IN_RECORD, MAX_RECORDS } from './limits.ts';
 import { RecordCursor } from './records-cursor.ts';
-
-/** The earliest and the latest timestamp among the records. */
-export interface RecordTimes {
-  min: number;
-  max: number;
-}
+import { type RecordTimes, skimRecords } from './skim-records.ts';
 
 export interface ValidRecords extends RecordTimes {
   /** Positioned after the last record. Rewind it to read the records again without decompressing them. */
@@ -29,11 +24,7 @@ interface ValidationState extends ValidRecords {
 /** The number of records read between checks of the clock. */
 const RECORDS_PER_STEP = 8192;
 
-/** A batch without records. */
-const NO_BATCH = new Uint8Array(BATCH_HEADER_BYTES);
-NO_BATCH[11] = BATCH_HEADER_BYTES - BATCH_LOG_OVERHEAD;
-NO_BATCH[16] = BATCH_MAGIC;
-let reused: ValidationState | undefined;
+const peeked: RecordTimes = { min: 0, max: 0 };
 
 /**
  * Decodes each record of the one batch.
@@ -44,30 +35,18 @@ export function validateRecords(batch: Uint8Array, maxDecompressedBytes: number)
   return validateAll(new RecordCursor(batch, 0, maxDecompressedBytes, decompressStrictly));
 }
 
-/** Like `validateRecords`, but faster, because it does not keep the decompressed records. */
-export function validateRecordTimes(batch: Uint8Array, maxDecompressedBytes: number): RecordTimes {
-  const { min, max } = validateAll(new RecordCursor(batch, 0, maxDecompressedBytes, decompressTransiently));
-  return { min, max };
-}
-
-/** Like `validateRecordTimes`. An uncompressed batch allocates nothing, and the next call overwrites its result. */
+/**
+ * Like `validateRecords`, but faster, because it does not keep the decompressed records. The next call may overwrite
+ * the result.
+ */
 export function peekRecordTimes(batch: Uint8Array, maxDecompressedBytes: number): Readonly<RecordTimes> {
   const header = peekShape(batch);
-  if (codecOf(header) !== 'none' || header.bytes !== batch.length || header.recordCount > MAX_RECORDS)
-    return validateRecordTimes(batch, maxDecompressedBytes);
-  reused ??= initialState(new RecordCursor(NO_BATCH));
-  const times = reused;
-  times.min = Number.POSITIVE_INFINITY;
-  times.max = Number.NEGATIVE_INFINITY;
-  times.headers = 0;
-  times.cursor.reuse(batch, header);
-  try {
-    while (validateNextRecords(times));
-    return times;
-  } finally {
-    // the batch may be a view of a large request
-    times.cursor.reuse(NO_BATCH, header);
-  }
+  const isPlain = codecOf(header) === 'none' && header.recordCount <= MAX_RECORDS;
+  if (isPlain && header.bytes === batch.length && skimRecords(batch, BATCH_HEADER_BYTES, header, peeked)) return peeked;
+  const cursor = new RecordCursor(batch, 0, maxDecompressedBytes, decompressTransiently);
+  if (header.recordCount <= MAX_RECORDS && skimRecords(cursor.bytes, 0, cursor.header, peeked)) return peeked;
+  const { min, max } = validateAll(cursor);
+  return { min, max };
 }
 
 /** Like `validateRecords`, for a batch of any size. Works in steps, and runs slow codecs on other threads. */

@@ -1,23 +1,37 @@
-/** The entry point of the {@link ValidationThread}'s worker. It answers jobs in order. */
-import { workerData } from 'node:worker_threads';
-import { serveJobs } from '../runtime/async/job-worker.ts';
-import { type RecordTimes, validateRecordTimes } from './validate.ts';
+/** The entry point of a worker of the {@link ValidationThreads}. It answers jobs in order. */
+import { type JobRequest, onRequest, respond } from '../runtime/async/job-worker.ts';
+import { systemClock } from '../runtime/system.ts';
+import { checkCrc, peekShape } from './check.ts';
+import { peekRecordTimes } from './validate.ts';
 
-/** The position of a batch in the shared memory. */
-export type Job = readonly [start: number, end: number];
-/** Undefined if the batch is invalid or too large. */
-export type Answer = RecordTimes | undefined;
-
-/** Limits how long one batch can delay the others. */
-const MAX_DECOMPRESSED_BYTES = 4 * 1024 * 1024;
-
-const memory: SharedArrayBuffer = workerData.ring;
-serveJobs(validate);
-
-function validate([start, end]: Job): Answer {
-  try {
-    return validateRecordTimes(Buffer.from(memory, start, end - start), MAX_DECOMPRESSED_BYTES);
-  } catch {
-    return undefined;
-  }
+export interface ValidationJob {
+  readonly memory: ArrayBuffer;
+  /** The start and the length of each batch. */
+  readonly ranges: readonly number[];
 }
+
+export interface Validated {
+  readonly memory: ArrayBuffer;
+  /** The earliest and the latest timestamp of each batch. Both are NaN unless its CRC and its records are valid. */
+  readonly times: number[];
+}
+
+/** These limit how long one job can delay the others. */
+const MAX_DECOMPRESSED_BYTES = 4 * 1024 * 1024;
+const MAX_JOB_MS = 500;
+
+onRequest(({ id, job: { memory, ranges } }: JobRequest<ValidationJob>) => {
+  const times = new Array<number>(ranges.length).fill(Number.NaN);
+  const until = systemClock.monotonic() + MAX_JOB_MS;
+  for (let at = 0; at < ranges.length && systemClock.monotonic() < until; at += 2) {
+    if (ranges[at + 1] === 0) continue;
+    const batch = Buffer.from(memory, ranges[at], ranges[at + 1]);
+    try {
+      checkCrc(batch, 0, peekShape(batch));
+      ({ min: times[at], max: times[at + 1] } = peekRecordTimes(batch, MAX_DECOMPRESSED_BYTES));
+    } catch {
+      // the main thread finds the reason
+    }
+  }
+  respond<Validated>({ id, result: { memory, times } }, [memory]);
+});

@@ -31,15 +31,14 @@ export { RecordCursor } from '../batch/records-cursor.ts';
 export { encodeBatchPaced, packBatch } from '../batch/records-encode.ts';
 export { splitBatch, withoutProducer, withSafeTimestamps } from '../batch/repack.ts';
 export { hasSameContent, isSameBytes } from '../batch/same-content.ts';
+export type { RecordTimes } from '../batch/skim-records.ts';
 export { filterRecords } from '../batch/some-records.ts';
 export { AbortedIndex, abortedInArchive } from '../batch/transactions/aborted.ts';
 export { endingOf } from '../batch/transactions/control-batch.ts';
 export {
   peekRecordTimes,
-  type RecordTimes,
   type ValidRecords,
   validateRecords,
   validateRecordsAsync,
-  validateRecordTimes,
 } from '../batch/validate.ts';
-export { ValidationThread } from '../batch/validation-thread.ts';
+export { ValidationThreads } from '../batch/validation-threads.ts';

@@ -1,2 +1,3 @@
 /** For worker threads. It is not public API. */
 export { ask, type JobRequest, onRequest, respond, serveJobs, startStep } from '../runtime/async/job-worker.ts';
+export { systemClock } from '../runtime/system.ts';

@@ -14,6 +14,7 @@ export { Semaphore } from '../runtime/async/semaphore.ts';
 export { sleep } from '../runtime/async/sleep.ts';
 export { settlesWithin } from '../runtime/async/timeout.ts';
 export { bindError } from '../runtime/bind-error.ts';
+export { fitThreadsTo, spareThreads } from '../runtime/cores.ts';
 export { DeletionClock, deletionTime, machineTime, timeToStore, trustedTime } from '../runtime/deletion-clock.ts';
 export { type Receiver, readDirectly } from '../runtime/direct-socket.ts';
 export { errorMessage } from '../runtime/error-message.ts';

@@ -55,6 +55,11 @@ export class FramePool {
     return memory.subarray(0, bytes);
   }
 
+  /** Takes note that a lent buffer, which was transferred to another thread, has come back as `memory`. */
+  stillLent(memory: ArrayBuffer): void {
+    this.#lent.add(memory);
+  }
+
   /** Whether this is a view of a buffer that was taken from this pool and not returned. */
   hasLent(view: Uint8Array): boolean {
     return this.#lent.has(view.buffer);

@@ -10,15 +10,17 @@ import { LogShard } from './shard.ts';
 import type { AppendListener } from './write/append-listener.ts';
 
 const NO_OPTIONS = {};
+const VALID_CRCS = { hasValidCrcs: true };
 
-/** Like `shard.append([batch], { transaction })`. */
+/** Like `shard.append([batch], { transaction, hasValidCrcs })`. */
 export function submit(
   shard: Shard,
   batch: Uint8Array,
   transaction: number | undefined,
+  hasValidCrcs: boolean,
   listener: AppendListener,
 ): void {
-  const options = transaction === undefined ? NO_OPTIONS : { transaction };
+  const options = transaction !== undefined ? { transaction, hasValidCrcs } : hasValidCrcs ? VALID_CRCS : NO_OPTIONS;
   if (LogShard.isUnwrapped(shard) && shard.appendsDirectly) shard.log.submit([batch], options, listener);
   else forward(shard.append([batch], options), listener);
 }

@@ -51,7 +51,7 @@ async function shardOn(wrapWriter = (writer) => writer) {
 async function appendAndRead(shard, values) {
   for (const [at, value] of values.entries()) {
     const base = await new Promise((appended, failed) =>
-      submit(shard, batch([value]), undefined, { appended, failed }),
+      submit(shard, batch([value]), undefined, false, { appended, failed }),
     );
     expect(base).toBe(at);
     const recent = readRecent(shard, at, 1000, 'committed', Buffer.allocUnsafe);

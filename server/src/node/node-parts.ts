@@ -10,7 +10,7 @@ import {
 } from '@robustmq/core';
 import { NODE_ROLES, traitsOf } from '@robustmq/core/internal/broker';
 import type { Config } from '@robustmq/core/internal/config';
-import type { Problem } from '@robustmq/core/internal/runtime';
+import { fitThreadsTo, type Problem } from '@robustmq/core/internal/runtime';
 import type { ClientPort } from '@robustmq/core/internal/settings';
 import type { Bootstrap, MetaMember } from '@robustmq/meta';
 import type { FastifyInstance } from 'fastify';
@@ -107,6 +107,7 @@ export class NodeParts {
     this.metrics = new PrometheusMetrics(clock, logger);
     this.metrics.addProcessMetrics();
     this.memoryPlan = memoryPlan;
+    fitThreadsTo(this.memoryPlan.totalBytes);
     addMemoryMetrics(this.metrics, this.memoryPlan.totalBytes);
     this.signal = world.signal ?? this.expedite.signal;
     this.steps = new StartSteps({ clock, logger, signal: this.signal, onStep: (what) => (this.readiness.step = what) });

@@ -1,6 +1,7 @@
 /**
- * `npm test -- crash --rounds N [--seconds T] [--seed S] [--alter] [--tls] [--power-cut] [--set path=value]`
- * repeatedly kills the real server with -9 at random moments under load, and checks from the clients' side:
+ * `npm test -- crash --rounds N [--seconds T] [--seed S] [--alter] [--tls] [--many-cores] [--power-cut]
+ * [--set path=value]` repeatedly kills the real server with -9 at random moments under load, and checks from the
+ * clients' side:
  *
  * - Kafka and MQTT: nothing acknowledged is lost, and nothing is duplicated, reordered, renumbered, changed or
  *   invented.
@@ -12,7 +13,8 @@
  * - No message confirmed by AMQP or acknowledged by RocketMQ is lost, and RocketMQ transactions end once.
  *
  * `--alter` also moves the topics back and forth between two local-file instances. With `--tls` all clients use TLS.
- * With `--power-cut`, which needs root, each kill also discards all unsynced writes.
+ * With `--many-cores` the server starts the threads of a large machine. With `--power-cut`, which needs root, each kill
+ * also discards all unsynced writes.
  *
  * Prints one final line of JSON, and exits with 0 if nothing was found. A failed run keeps its data directory.
  */
@@ -54,6 +56,7 @@ const { values: flags } = parseArgs({
     seed: { type: 'string', default: String(defaultSeed) },
     alter: { type: 'boolean', default: false },
     tls: { type: 'boolean', default: false },
+    'many-cores': { type: 'boolean', default: false },
     'power-cut': { type: 'boolean', default: false },
     /** Additional server settings, as `path=value`. */
     set: { type: 'string', multiple: true, default: [] },
@@ -90,7 +93,10 @@ const sets = [
   ...ROCKET_SETTINGS,
   ...flags.set,
 ];
-const common = { data, sets, amqp: true, rocketmq: true, tls: flags.tls };
+const env = flags['many-cores']
+  ? { NODE_OPTIONS: `--import ${import.meta.resolve('../../support/many-cores.ts')}` }
+  : {};
+const common = { data, sets, env, amqp: true, rocketmq: true, tls: flags.tls };
 
 console.log(`seed ${seed}, data in ${data}${flags.alter ? ', with engine changes' : ''}`);
 const history = new History();

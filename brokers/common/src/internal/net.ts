@@ -22,6 +22,7 @@ export { QuicConnection } from '../net/quic/connection.ts';
 export { QuicStream } from '../net/quic/stream.ts';
 export { otherNodeIds, reachableNodes } from '../net/reachable-nodes.ts';
 export { runSteps, type Steps } from '../net/steps.ts';
+export { ThreadSocket } from '../net/threads/thread-socket.ts';
 export { TickBudget } from '../net/tick-budget.ts';
 export { TimeBudget } from '../net/time-budget.ts';
 export { loadTlsFiles, needsCertificate, readTlsFiles, type TlsWatch } from '../net/tls-files.ts';

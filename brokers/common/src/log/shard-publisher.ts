@@ -265,8 +265,8 @@ export class ShardPublisher {
           await credit;
       // keeping both copies would double the memory that a hung store holds
       else for (const pending of records) pending.record = ENCODED;
-      // the published types omit the link
-      const options: ShardAppendOptions & { readonly link: AppendLink | undefined } = { link };
+      // the published types omit both options
+      const options: ShardAppendOptions & Record<string, unknown> = { link, hasValidCrcs: true };
       return (await (appendOnce?.(this.#shard, batches, link) ?? this.#shard.append(batches, options))).base;
     } catch (cause) {
       if (records[0]?.record === ENCODED) restoreRecords(records, batches);

@@ -1,5 +1,4 @@
 import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
 
 export interface Address {
   readonly host: string;
@@ -16,15 +15,15 @@ export function isWildcardHost(host: string): boolean {
  * it connected to.
  */
 export function endpointOf(
-  socket: Socket,
+  socket: Pick<Socket, 'localAddress' | 'localPort'>,
   listener: { readonly host: string; readonly advertised?: string | undefined },
+  serverName?: string,
 ): Address {
   const { host, advertised } = listener;
   if (advertised !== undefined) return addressOf(advertised);
   const port = socket.localPort ?? 0;
   // the certificate is for this name, not for an address
-  const name = socket instanceof TLSSocket && 'servername' in socket && socket.servername;
-  if (name) return { host: String(name), port };
+  if (serverName !== undefined) return { host: serverName, port };
   const local = socket.localAddress ?? host;
   return { host: isWildcardHost(host) ? local.replace(/^::ffff:/, '') : host, port };
 }

@@ -14,6 +14,8 @@ export interface Peer extends Address {
   readonly transport?: 'tls' | 'ws' | 'wss' | 'quic';
   /** The address to advertise to this client, for protocols that do so. */
   readonly endpoint: Address;
+  /** The address that the client connected to. Absent for QUIC. */
+  readonly localHost?: string;
   /** The setting name of the port that the client connected to. It is the same on other nodes. */
   readonly listener: string;
   /** The name in the client's certificate. */
@@ -45,7 +47,9 @@ export interface ListenersOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** The stream is a `Socket` unless the listener uses WebSocket or QUIC. */
+  /** Keeps TLS on the event loop, for a protocol whose library reads a `Socket` itself. */
+  readonly needsSocket?: true;
+  /** The stream is a `Socket` or a `ThreadSocket`, unless the listener uses WebSocket or QUIC. */
   readonly connection: (stream: Duplex, peer: Peer) => void;
 }
 

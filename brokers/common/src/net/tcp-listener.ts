@@ -1,4 +1,5 @@
 import { createServer, type Server, type Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import type { Listener } from '@robustmq/core';
 import { bindError, processDescriptors } from '@robustmq/core/internal/runtime';
 
@@ -10,7 +11,10 @@ export interface TcpListenerOptions {
   readonly setting: string;
   /** Lets other processes of the same user bind the port too (SO_REUSEPORT). */
   readonly reusePort?: boolean;
-  readonly connection: (socket: Socket) => void;
+  /** Creates the stream that will stand for a socket on another thread. Such a socket is not read here. */
+  readonly standIn?: () => Duplex;
+  /** The connection counts as open until `owner` closes, which is the stand-in, or else the socket. */
+  readonly connection: (socket: Socket, owner: Duplex) => void;
 }
 
 /**
@@ -40,9 +44,13 @@ export class TcpListener implements Listener {
   /** @throws PORT_IN_USE, BIND_FAILED */
   static async bind(options: TcpListenerOptions): Promise<TcpListener> {
     const descriptors = processDescriptors();
-    const server = createServer({ noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEPALIVE_MS }, (socket) =>
-      descriptors.admit(socket, 'broker') ? options.connection(socket) : socket.destroy(),
-    );
+    const pauseOnConnect = options.standIn !== undefined;
+    const settings = { noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEPALIVE_MS, pauseOnConnect };
+    const server = createServer(settings, (socket) => {
+      const owner = options.standIn?.() ?? socket;
+      if (descriptors.admit(owner, 'broker')) options.connection(socket, owner);
+      else socket.destroy();
+    });
     await new Promise<void>((resolve, reject) => {
       server.once('error', (cause: NodeJS.ErrnoException) => reject(bindError(options, cause)));
       const { host, port, reusePort = false } = options;

@@ -1,5 +1,4 @@
 import { createServer } from 'node:http';
-import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
 import { isCrossSite, originCheck } from './origin-check.ts';
@@ -59,7 +58,7 @@ export class WebSocketHandshake {
   }
 
   /** @throws if the connection ends before the upgrade */
-  async of(socket: Socket): Promise<Upgraded> {
+  async of(socket: Duplex): Promise<Upgraded> {
     try {
       return await new Promise((resolve, reject) => {
         this.#waiting.set(socket, (outcome) => (outcome instanceof Error ? reject(outcome) : resolve(outcome)));

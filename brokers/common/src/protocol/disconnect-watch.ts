@@ -1,6 +1,7 @@
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Clock, Timer } from '@robustmq/core';
+import { ThreadSocket } from '../net/threads/thread-socket.ts';
 
 const CHECK_INTERVAL_MS = 500;
 const READ_AHEAD_BYTES = 1_048_576;
@@ -62,7 +63,11 @@ export class DisconnectWatch {
       this.#readingAhead.add(this);
       this.#state.highWaterMark = READ_AHEAD_BYTES;
       stream.read(0);
-    } else if (stream instanceof Socket && stream.writable && stream.writableLength === 0) {
+    } else if (
+      (stream instanceof Socket || stream instanceof ThreadSocket) &&
+      stream.writable &&
+      stream.writableLength === 0
+    ) {
       // this sends nothing, but fails once the peer or TCP keepalive has reset the connection
       stream.write(EMPTY);
     }

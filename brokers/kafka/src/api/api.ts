@@ -58,6 +58,8 @@ export interface RequestContext extends ConnectionContext {
    * meantime, and all other requests wait.
    */
   inOrder(prepared: Promise<unknown> | undefined, step: OrderedStep): void;
+  /** Fails the connection's requests that wait in {@link inOrder}, and starts no other. */
+  failLater(error: unknown): void;
   /** Accounts for record bytes in the response. They are released once they have left the process. */
   holdOutput(bytes: number): void;
   /** The pooled memory of the response. Call `holdOutput` after adding to it. */
@@ -69,6 +71,10 @@ export interface RequestContext extends ConnectionContext {
    * Otherwise it is left to the garbage collector.
    */
   freeFrame(): void;
+  /** The memory of the request buffer, if nothing else is in it. It may be transferred to another thread. */
+  readonly frameMemory: ArrayBuffer | undefined;
+  /** Reports that the transferred request buffer has come back as `memory`. */
+  frameReturned(memory: ArrayBuffer): void;
   /** Keeps the request's memory reserved after the response, until an append that references it has settled. */
   keepFrameUntil(settled: Promise<unknown>): void;
   /** What the request holds of the node's request memory. */

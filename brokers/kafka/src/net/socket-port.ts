@@ -1,16 +1,20 @@
 import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { ThreadSocket } from '@robustmq/broker-common/internal/net';
 import { readDirectly } from '@robustmq/core/internal/runtime';
 import type { Connection, ConnectionPort } from '../connection.ts';
 import type { ResponseBuffers } from '../response-buffers.ts';
 import type { Services } from '../services.ts';
 import type { Flushable, TurnWriter } from './turn-writer.ts';
 
+export type ClientStream = Socket | ThreadSocket;
+
 const NO_BYTES = Buffer.alloc(0);
 const NO_BUFFERS: readonly ResponseBuffers[] = [];
 
 /** Adapts a TCP socket for a connection. Responses that are ready together share a write. Unread output is bounded. */
 export class SocketPort implements ConnectionPort, Flushable {
-  #socket: Socket;
+  #socket: ClientStream;
   readonly #services: Services;
   readonly #writer: TurnWriter;
   #connection: Connection | undefined;
@@ -23,17 +27,21 @@ export class SocketPort implements ConnectionPort, Flushable {
   #full = false;
   #ending = false;
 
-  constructor(socket: Socket, services: Services, writer: TurnWriter) {
+  constructor(socket: ClientStream, services: Services, writer: TurnWriter) {
     this.#socket = socket;
     this.#services = services;
     this.#writer = writer;
   }
 
   /** Starts reading. @returns the connection's socket, which may differ from the accepted one */
-  attach(connection: Connection): Socket {
+  attach(connection: Connection): Duplex {
     this.#connection = connection;
-    this.#socket = readDirectly(this.#socket, connection);
-    return this.#socket
+    if (this.#socket instanceof ThreadSocket) {
+      this.#socket.borrow = (chunk) => connection.receive(chunk, true);
+      this.#socket.on('data', (chunk: Buffer) => connection.receive(chunk));
+    } else this.#socket = readDirectly(this.#socket, connection);
+    const stream: Duplex = this.#socket;
+    return stream
       .on('drain', () => this.#drained())
       .on('error', () => connection.hungUp())
       .on('end', () => connection.hungUp())

@@ -23,6 +23,7 @@ import journal from '@robustmq/engine-journal';
 import localFile from '@robustmq/engine-local-file';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { openMemoryInstance, openNode } from '../../../../core/test/storage/harness.ts';
+import { pretendCores } from '../../../../test/support/cores.ts';
 import { decodeResponse } from '../support/core-client.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { fetchOne } from '../support/requests.ts';
@@ -189,19 +190,23 @@ describe.each(['memory', 'files'])('reading from %s', (from) => {
     expect(disk.reads > 0).toBe(from === 'files');
   });
 
-  test.each(['TCP', 'TLS'])('a slow consumer gets its own records while others read, over %s', async (transport) => {
-    const { connect, used } = await start({ large: LARGE, small: SMALL }, { from, tls: transport === 'TLS' });
-    const [slow, fast] = [await connect(), await connect()];
-    slow.socket.pause();
-    slow.send(1, 11, fetchAll('large', LARGE.shards));
-    await expect.poll(() => pooled.taken.length, WAIT).toBe(LARGE.shards);
-    expect(await readAll(fast, 'small', SMALL.count)).toEqual(labelsOf('small', SMALL.count));
-    // the account has the size of the buffers, not only that of the records
-    await expect.poll(() => used('responses'), WAIT).toBe(LARGE.shards * 13 * 64 * KIB);
-    slow.socket.resume();
-    expect(await received(slow)).toEqual(ALL_OF_LARGE);
-    await expect.poll(() => [used('responses'), pooled.returned], WAIT).toEqual([0, pooled.taken.length]);
-  });
+  test.each(['TCP', 'TLS', 'TLS on a thread'])(
+    'a slow consumer gets its own records while others read, over %s',
+    async (transport) => {
+      onTestFinished(pretendCores(transport === 'TLS on a thread' ? 8 : 2));
+      const { connect, used } = await start({ large: LARGE, small: SMALL }, { from, tls: transport !== 'TCP' });
+      const [slow, fast] = [await connect(), await connect()];
+      slow.socket.pause();
+      slow.send(1, 11, fetchAll('large', LARGE.shards));
+      await expect.poll(() => pooled.taken.length, WAIT).toBe(LARGE.shards);
+      expect(await readAll(fast, 'small', SMALL.count)).toEqual(labelsOf('small', SMALL.count));
+      // the account has the size of the buffers, not only that of the records
+      await expect.poll(() => used('responses'), WAIT).toBe(LARGE.shards * 13 * 64 * KIB);
+      slow.socket.resume();
+      expect(await received(slow)).toEqual(ALL_OF_LARGE);
+      await expect.poll(() => [used('responses'), pooled.returned], WAIT).toEqual([0, pooled.taken.length]);
+    },
+  );
 });
 
 test('the buffers of a connection that closes with a response unsent are not reused', async () => {

@@ -89,7 +89,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       memory: surroundings.memory ?? new MemoryShare('in flight', 64 * 1024 * 1024),
       output,
       frames: new FramePool(1024 * 1024),
-      validation: surroundings.validation ?? { validate: () => undefined },
+      validation: surroundings.validation ?? { validate: () => undefined, hasSpareCores: false },
       readAhead: new FetchReadAhead(this.clock),
       fetchSessionMemory: new MemoryShare('fetch sessions', settings.maxResponseBytes / 4),
       turnBatch: new TurnBatch(),

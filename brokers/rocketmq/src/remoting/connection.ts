@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events';
-import { isIPv4, Socket } from 'node:net';
+import { isIPv4 } from 'node:net';
 import type { Duplex } from 'node:stream';
 import {
   type ClientLog,
@@ -99,7 +99,7 @@ export class Connection implements Client, Deadline {
     this.cluster = shared.cluster;
     this.peer = peer;
     const { host, port } = peer.endpoint;
-    this.storeHost = new StoreHost(isIPv4(host) || !(stream instanceof Socket) ? host : `${stream.localAddress}`, port);
+    this.storeHost = new StoreHost(isIPv4(host) ? host : (peer.localHost ?? host), port);
     this.commits = new Commits(model, ctx.clock);
     this.signal = this.#polls.signal;
     this.signal.addEventListener('abort', () => this.turns.stop());

@@ -69,13 +69,14 @@ export class AppendEntry implements Sequenced {
     maxBatchBytes: number,
     since: number,
     extras: AppendExtras | undefined,
+    hasValidCrcs = false,
   ) {
     this.extras = extras;
     const { end, isCopy } = this;
     if (batches.length === 0) throw new StorageError('INVALID_ARGUMENT', 'an append of no batches');
     let header: BatchHeader | undefined;
     for (const batch of batches) {
-      header = isCopy ? peekHeader(batch) : checkAppended(batch, batches.length, maxBatchBytes, end);
+      header = isCopy ? peekHeader(batch) : checkAppended(batch, batches.length, maxBatchBytes, hasValidCrcs, end);
       this.bytes += header.bytes;
       this.count += header.lastOffsetDelta + 1;
     }
@@ -171,8 +172,15 @@ export class AppendEntry implements Sequenced {
 }
 
 /** @returns the reused result of `peekShape` */
-function checkAppended(batch: Uint8Array, batches: number, maxBatchBytes: number, end?: TransactionEnd): BatchHeader {
-  const header = checkCrc(batch, 0, peekShape(batch));
+function checkAppended(
+  batch: Uint8Array,
+  batches: number,
+  maxBatchBytes: number,
+  hasValidCrc: boolean,
+  end?: TransactionEnd,
+): BatchHeader {
+  const header = peekShape(batch);
+  if (!hasValidCrc) checkCrc(batch, 0, header);
   checkCount(header);
   if (header.bytes !== batch.length)
     throw new StorageError(

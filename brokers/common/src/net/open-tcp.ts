@@ -1,0 +1,124 @@
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import type { SecureContextOptions, TlsOptions } from 'node:tls';
+import { errorMessage, spareThreads } from '@robustmq/core/internal/runtime';
+import { ClientLog, type LogLimit } from './client-log.ts';
+import { ConnectionLimiter } from './connection-limiter.ts';
+import { type Address, addressOf, endpointOf, peerOf } from './endpoint.ts';
+import { type Greeting, greet, HEALTH_CHECK } from './greeting.ts';
+import { HandshakeScheduler } from './handshake-scheduler.ts';
+import type { ListenerSettings } from './listener-settings.ts';
+import { HANDSHAKE_TIMEOUT_MS, type ListenersOptions, type OpenListener } from './listener-types.ts';
+import { TcpListener } from './tcp-listener.ts';
+import { ThreadSocket } from './threads/thread-socket.ts';
+import { TlsThreads } from './threads/tls-threads.ts';
+import { loadTlsFiles, needsCertificate } from './tls-files.ts';
+import { TlsHandshake } from './tls-handshake.ts';
+
+/** Opens one of the configured `listeners` that is not QUIC. */
+export async function openTcp(
+  settings: ListenerSettings,
+  options: ListenersOptions,
+  limit: LogLimit,
+): Promise<OpenListener> {
+  const { setting, clock, logger } = options;
+  const { host, port, proxyProtocol = false } = settings;
+  const protocol = `${options.protocol}${settings.webSocket ? '-ws' : ''}${settings.tls ? '-tls' : ''}`;
+  const files = settings.tls && loadTlsFiles(settings.tls, `${setting}.tls`);
+  const tlsOptions = (context: SecureContextOptions): TlsOptions => ({
+    ...context,
+    ...(settings.tls && needsCertificate(settings.tls)),
+    ...(options.alpn !== undefined && { ALPNProtocols: [options.alpn] }),
+  });
+  const usesThreads = files !== undefined && spareThreads() > 0 && options.needsSocket !== true;
+  const threads = usesThreads ? new TlsThreads(tlsOptions(files.context), proxyProtocol) : undefined;
+  const tls = files && !usesThreads ? new TlsHandshake(tlsOptions(files.context)) : undefined;
+  // loaded only when needed: Node's HTTP module adds a tenth to a node's startup time
+  const webSocket = settings.webSocket
+    ? new (await import('./web-socket.ts')).WebSocketHandshake(
+        options.subprotocols ?? [],
+        options.maxPacketBytes,
+        options.acceptsText,
+        settings.allowedOrigins,
+      )
+    : undefined;
+  const limiter = new ConnectionLimiter(settings, options, setting);
+  const handshaking = new Set<Duplex>();
+  const scheduler = new HandshakeScheduler(clock);
+
+  async function greetAnywhere(
+    socket: Socket,
+    owner: Duplex,
+    onSource: (source: Address) => void,
+  ): Promise<Greeting & { readonly stream: Duplex }> {
+    if (threads === undefined || !(owner instanceof ThreadSocket))
+      return greet(socket, { proxyProtocol, tls, scheduler }, onSource);
+    return { ...(await threads.greet(socket, owner, onSource)), stream: owner };
+  }
+
+  /** Runs the configured handshakes in order: PROXY, TLS, WebSocket. */
+  async function handshake(socket: Socket, owner: Duplex): Promise<void> {
+    let peer = peerOf(socket);
+    const local = { localAddress: socket.localAddress ?? host, localPort: socket.localPort ?? 0 };
+    const timeout = clock.timer(HANDSHAKE_TIMEOUT_MS, () => scheduler.run(() => owner.destroy()));
+    handshaking.add(owner);
+    try {
+      const { stream, serverName, certificate } = await greetAnywhere(socket, owner, (source) => (peer = source));
+      if (stream.destroyed) throw new Error('it ended after its handshake');
+      const upgraded = await webSocket?.of(stream);
+      options.connection(upgraded?.stream ?? stream, {
+        ...peer,
+        ...(files && { transport: 'tls' }),
+        ...(webSocket && { isWebSocket: true, transport: files ? 'wss' : 'ws' }),
+        endpoint: endpointOf(local, settings, serverName),
+        localHost: local.localAddress,
+        listener: `${setting}.port`,
+        ...(certificate !== undefined && { certificate }),
+        ...(upgraded?.isCrossSite && { isCrossSite: true }),
+      });
+    } catch (error) {
+      socket.destroy();
+      owner.destroy();
+      if (error === HEALTH_CHECK) return;
+      limiter.failed.value++;
+      const why = errorMessage(error);
+      new ClientLog(limit, logger, peer.host).ended(
+        { peer: `${peer.host}:${peer.port}`, listener: setting, why },
+        'a connection closed before the protocol started',
+      );
+    } finally {
+      timeout.cancel();
+      handshaking.delete(owner);
+    }
+  }
+
+  const listener = await TcpListener.bind({
+    protocol,
+    host,
+    port,
+    setting,
+    reusePort: settings.reusePort === true,
+    ...(usesThreads && { standIn: () => new ThreadSocket() }),
+    connection: (socket, owner) => {
+      if (limiter.admit(owner)) return void handshake(socket, owner);
+      socket.destroy();
+      owner.destroy();
+    },
+  });
+  const unwatch = files?.watch({ clock, logger, changed: (now) => (threads ?? tls)?.use(tlsOptions(now)) });
+  return {
+    protocol,
+    host,
+    port: listener.port,
+    setting: listener.setting,
+    ...(settings.advertised !== undefined && { advertised: addressOf(settings.advertised) }),
+    ...(settings.tls?.clientAuthorities !== undefined && { knowsClients: true }),
+    ...(unwatch && { certificateWarnings: unwatch.certificateWarnings }),
+    stop: () => {
+      unwatch?.();
+      listener.stop();
+      threads?.stop();
+      for (const owner of handshaking) owner.destroy();
+    },
+  };
+}
