@@ -83,6 +83,7 @@ const NOT_REGISTRIES = [
   'late-reads.ts lookups',
   'offsets-topic.ts views',
   'outbox.ts copies',
+  'outbox.ts owned',
   'recorded-pages.ts digests',
   'region.ts answered',
   'subscription.ts filters',

@@ -27,6 +27,7 @@ export { type DatedMarker, openDirectoryMarker, type RestoreCheck } from '../run
 export { LevelWrites, type LevelWritesOptions } from '../runtime/fs/level-writes.ts';
 export { descriptorsOf } from '../runtime/fs/node-file-system.ts';
 export { openFile } from '../runtime/fs/open-file.ts';
+export { InFlightMap } from '../runtime/in-flight-map.ts';
 export { isLoopback } from '../runtime/loopback.ts';
 export { type LRUCache, lruCache } from '../runtime/lru-cache.ts';
 export { MemoryShare } from '../runtime/memory.ts';

@@ -11,7 +11,7 @@
 import { recordsAt } from '@robustmq/broker-common/internal/log';
 import type { BacklogCount, QueueAdvance, QueueChange } from '@robustmq/broker-common/internal/queue';
 import type { BatchHeader, Clock, Shard, ShardOffsets, UnreadRange } from '@robustmq/core';
-import type { MemoryShare } from '@robustmq/core/internal/runtime';
+import { InFlightMap, type MemoryShare } from '@robustmq/core/internal/runtime';
 import type { Message } from '../model/message.ts';
 import { copyOf } from '../record/record.ts';
 import { restoreHeaders, takeChangedHeaders } from './added-headers.ts';
@@ -47,7 +47,7 @@ export class LogReadyList extends ReadyList {
   /** Everything below this offset is stored as finished. */
   floor = 0;
   /** Messages that were taken from the list and are not finished, by offset, and their total weight. */
-  readonly unfinished: Map<number, Item> = new Map();
+  readonly unfinished: InFlightMap<number, Item> = new InFlightMap();
   unfinishedWeight = 0;
   /**
    * Set when the first message is too large to keep in memory while the queue is idle. It is not read again until a

@@ -1,5 +1,7 @@
 /** The serving node's side of a relay. See relay-protocol.ts. */
+
 import type { Timer } from '@robustmq/core';
+import { InFlightMap } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import type { PublishSink } from '../model/port.ts';
 import { toMessage, toRecord } from '../record/record.ts';
@@ -84,7 +86,7 @@ class RelaySession {
   readonly #isNodeUp: () => boolean;
   readonly #onEnded: () => void;
   readonly #consumers = new Map<number, RemoteConsumer>();
-  readonly #held = new Map<number, UnackedDelivery>();
+  readonly #held = new InFlightMap<number, UnackedDelivery>();
   readonly #events: RelayEvent[] = [];
   #eventBytes = 0;
   #deliveries = 0;

@@ -1,3 +1,4 @@
+import { InFlightMap } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import type { Delivery } from '../model/port.ts';
 import type { ChannelConsumer } from './consumer.ts';
@@ -15,7 +16,7 @@ export interface UnackedEntry {
 
 /** The deliveries of a channel that its client has not settled. */
 export class UnackedDeliveries {
-  readonly #entries = new Map<number, UnackedEntry>();
+  readonly #entries = new InFlightMap<number, UnackedEntry>();
   /** The lowest tag that may still be unacknowledged. */
   #oldest = 1;
   #newest = 0;

@@ -1,6 +1,7 @@
 /**
  * The sending side of a session: writes deliveries as frames within the client's window, and tracks the unsettled ones.
  */
+import { InFlightMap } from '@robustmq/core/internal/runtime';
 import { tableSizeInMemory } from '../model/message.ts';
 import type { Delivery } from '../model/port.ts';
 import type { Transport } from './link.ts';
@@ -35,7 +36,7 @@ export class OutgoingTransfers {
   nextTransferId = 0;
   readonly #transport: Transport;
   readonly #channel: number;
-  readonly #unsettled = new Map<number, Pick<PendingTransfer, 'link' | 'settle'>>();
+  readonly #unsettled = new InFlightMap<number, Pick<PendingTransfer, 'link' | 'settle'>>();
   /** Deliveries that are not fully written yet. No link has credit while one waits here. */
   #sending: PendingTransfer[] = [];
   #nextDeliveryId = 0;
@@ -119,8 +120,10 @@ export class OutgoingTransfers {
   release(link: SendingLink): void {
     const unsent = this.#sending.filter((sending) => sending.link === link);
     this.#sending = this.#sending.filter((sending) => sending.link !== link);
-    for (const [id, held] of this.#unsettled)
-      if (held.link === link && this.#unsettled.delete(id)) held.settle(this.#hasEnded ? FAILED : RELEASED);
+    for (const id of this.#unsettled.keys()) {
+      const held = this.#unsettled.get(id);
+      if (held?.link === link && this.#unsettled.delete(id)) held.settle(this.#hasEnded ? FAILED : RELEASED);
+    }
     for (const { id, settle } of unsent) if (id === undefined || link.isPresettled) settle(RELEASED);
   }
 

@@ -7,9 +7,9 @@ import { CONNECT_TYPE, MAX_LENGTH_BYTES, remainingLengthError } from './fixed-he
  *
  *     type and flags u8 | remaining length varint, at most 4 bytes | body
  *
- * A packet contained in one chunk is returned as a view of it. A split packet is collected in a buffer that doubles as
- * bytes actually arrive, so the work is linear however the input is split, and a length that is merely declared costs
- * nothing. A declared length above the limit is rejected before any of the body is buffered.
+ * A packet contained in one chunk is returned as a view of it. A split packet is collected in a buffer that grows
+ * fourfold as bytes actually arrive, so the work is linear however the input is split, and a length that is merely
+ * declared costs nothing. A declared length above the limit is rejected before any of the body is buffered.
  */
 export class Framer {
   readonly #maxPacketBytes: number;
@@ -122,8 +122,7 @@ export class Framer {
   #gather(bytes: number): void {
     const needed = this.#bodyBytes + bytes;
     if (this.#body === undefined || this.#body.length < needed) {
-      const size = Math.min(this.#length, Math.max(needed, 2 * (this.#body?.length ?? 512)));
-      const larger = new Uint8Array(size);
+      const larger = Buffer.allocUnsafeSlow(Math.min(this.#length, Math.max(GROWTH * needed, 1024)));
       if (this.#body !== undefined) larger.set(this.#body.subarray(0, this.#bodyBytes));
       this.#body = larger;
     }
@@ -145,4 +144,5 @@ export class Framer {
   }
 }
 
+const GROWTH = 4;
 const EMPTY = new Uint8Array(0);

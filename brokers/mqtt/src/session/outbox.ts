@@ -297,11 +297,11 @@ function ownCopy({ message, tail }: Outbound): Message {
     lastCopied = { message, copy: copyOf(message) };
     return lastCopied.copy;
   }
-  const known = copies.get(message);
+  const known = owned.has(message) ? message : copies.get(message);
   if (known !== undefined) return known;
   const copy = copyOf(message);
   copies.set(message, copy);
-  copies.set(copy, copy);
+  owned.add(copy);
   return copy;
 }
 
@@ -314,4 +314,6 @@ function copyOf(message: Message): Message {
 
 const SMALL_MESSAGE_BYTES = 2048;
 const copies = new WeakMap<Message, Message>();
+/** Not in `copies`: a value that is its own key survives until a full garbage collection. */
+const owned = new WeakSet<Message>();
 let lastCopied: { readonly message: Message; readonly copy: Message } | undefined;

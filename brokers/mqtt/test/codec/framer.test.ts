@@ -53,7 +53,7 @@ describe('the framer', () => {
       framer.push(stream.subarray(at, at + 1));
       if (framer.next() === undefined) sizes.add(framer.capacity);
     }
-    expect(sizes.size).toBeLessThan(12); // the buffer doubles rather than growing with each chunk
+    expect(sizes.size).toBeLessThan(12); // the buffer multiplies rather than growing with each chunk
   });
 
   test('[MQTT-3.1.0-1] detects from the first byte that a stream does not begin with a CONNECT', () => {
