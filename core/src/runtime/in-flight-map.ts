@@ -1,47 +1,49 @@
+/** The map is renewed after this many insertions beyond a multiple of its size, which keeps their cost constant. */
+const SPARE_INSERTIONS = 256;
+const INSERTIONS_PER_ENTRY = 8;
+
 /**
- * A map for large values that come and go quickly. A `Map` that is rehashed leaves its values in the old table, and
- * links that to the new one. Once one table is in V8's old generation, all later ones and their values follow, and wait
- * for a full garbage collection. Here, a table holds only boxes, which are emptied.
+ * A map for entries that come and go quickly. Once a `Map` is in V8's old generation, every table that it is rehashed
+ * into is allocated there, and keeps its values until a full garbage collection. This one moves to a young `Map` from
+ * time to time. Do not call `set` while iterating.
  */
 export class InFlightMap<Key, Value> {
-  readonly #boxes = new Map<Key, { value: Value | undefined }>();
+  #map = new Map<Key, Value>();
+  #insertions = 0;
 
   get size(): number {
-    return this.#boxes.size;
+    return this.#map.size;
   }
 
   has(key: Key): boolean {
-    return this.#boxes.has(key);
+    return this.#map.has(key);
   }
 
   get(key: Key): Value | undefined {
-    return this.#boxes.get(key)?.value;
+    return this.#map.get(key);
   }
 
   set(key: Key, value: Value): void {
-    const box = this.#boxes.get(key);
-    if (box === undefined) this.#boxes.set(key, { value });
-    else box.value = value;
+    if (++this.#insertions > SPARE_INSERTIONS + INSERTIONS_PER_ENTRY * this.#map.size) {
+      this.#map = new Map(this.#map);
+      this.#insertions = 0;
+    }
+    this.#map.set(key, value);
   }
 
   delete(key: Key): boolean {
-    const box = this.#boxes.get(key);
-    if (box === undefined) return false;
-    box.value = undefined;
-    return this.#boxes.delete(key);
+    return this.#map.delete(key);
   }
 
   clear(): void {
-    for (const box of this.#boxes.values()) box.value = undefined;
-    this.#boxes.clear();
+    this.#map.clear();
   }
 
   keys(): MapIterator<Key> {
-    return this.#boxes.keys();
+    return this.#map.keys();
   }
 
-  *values(): Generator<Value> {
-    // only the box of a deleted key is empty
-    for (const { value } of this.#boxes.values()) yield value as Value;
+  values(): MapIterator<Value> {
+    return this.#map.values();
   }
 }

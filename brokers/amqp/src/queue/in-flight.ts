@@ -1,9 +1,10 @@
+import { InFlightMap } from '@robustmq/core/internal/runtime';
 import type { PublishSink } from '../model/port.ts';
 
 /** Messages that this node has published to a queue and whose outcome is not known yet. */
 export class InFlight implements PublishSink {
   /** Oldest first. */
-  readonly #pending = new Map<number, { readonly sink: PublishSink; readonly token: number }>();
+  readonly #pending = new InFlightMap<number, { readonly sink: PublishSink; readonly token: number }>();
   #waiting: { readonly last: number; left: number; resolve(): void }[] = [];
   #last = 0;
   readonly #onRefused: () => void;

@@ -150,7 +150,7 @@ class RelaySession {
     this.#idleTimer.cancel();
     this.#onEnded();
     for (const { subscription } of this.#consumers.values()) void subscription?.cancel(isReplaced);
-    for (const delivery of this.#held.values()) delivery.settle('requeue');
+    for (const delivery of [...this.#held.values()]) delivery.settle('requeue');
     this.#wake?.();
   }
 

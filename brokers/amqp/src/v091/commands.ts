@@ -1,4 +1,4 @@
-import { unpooledCopy } from '@robustmq/core/internal/runtime';
+import { InFlightMap, unpooledCopy } from '@robustmq/core/internal/runtime';
 import { AmqpError } from '../errors.ts';
 import { type Message, type Properties, tableSizeInMemory } from '../model/message.ts';
 import { BASIC_CLASS, FRAME } from './codec/frame.ts';
@@ -43,7 +43,7 @@ export class CommandAssembler {
    */
   changes = 0;
   readonly #maxMessageBytes: number;
-  readonly #arriving = new Map<number, PartialMessage>();
+  readonly #arriving = new InFlightMap<number, PartialMessage>();
   /** Caches the last decoded properties, since most publishers repeat them. */
   #last: { readonly bytes: Buffer; readonly properties: Properties; readonly size: number } | undefined;
 

@@ -1,4 +1,4 @@
-import { Condition } from '@robustmq/core/internal/runtime';
+import { Condition, InFlightMap } from '@robustmq/core/internal/runtime';
 import { AmqpError, REPLY } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
@@ -19,7 +19,7 @@ export class PublishTracker implements PublishSink {
   refused = 0;
   readonly #channel: PublisherChannel;
   /** In-flight publishes by token. The value is the message if it is mandatory, since it may have to be returned. */
-  readonly #pending = new Map<number, Message | undefined>();
+  readonly #pending = new InFlightMap<number, Message | undefined>();
   #lastToken = 0;
   /** The newest token at `confirm.select`: delivery tags count from there. */
   #confirmsFrom = Number.POSITIVE_INFINITY;

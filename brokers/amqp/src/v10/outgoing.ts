@@ -120,7 +120,7 @@ export class OutgoingTransfers {
   release(link: SendingLink): void {
     const unsent = this.#sending.filter((sending) => sending.link === link);
     this.#sending = this.#sending.filter((sending) => sending.link !== link);
-    for (const id of this.#unsettled.keys()) {
+    for (const id of [...this.#unsettled.keys()]) {
       const held = this.#unsettled.get(id);
       if (held?.link === link && this.#unsettled.delete(id)) held.settle(this.#hasEnded ? FAILED : RELEASED);
     }
