@@ -30,7 +30,8 @@ export function figuresOf(results: Results, group: string): Figure[] {
 
 function tableOf(figures: readonly Figure[]): string {
   if (figures.length === 0) return 'No results are recorded.\n';
-  const peerColumns = figures[0].sides.slice(1).flatMap(({ name }) => [name, 'Ratio']);
+  const peerNames = [...new Set(figures.flatMap(({ sides }) => sides.slice(1).map(({ name }) => name)))];
+  const peerColumns = peerNames.flatMap((name) => [name, 'Ratio']);
   const head = ['Workload', 'Unit', 'RobustMQ', ...peerColumns, 'Warm-up'];
   const rows = figures.map(({ what, unit, sides }, at) => {
     const [ours, ...peers] = sides;
@@ -38,7 +39,10 @@ function tableOf(figures: readonly Figure[]): string {
       what === figures[at - 1]?.what ? '' : what,
       unit,
       spreadOf(valuesOf(ours, unit)),
-      ...peers.flatMap((peer) => [spreadOf(valuesOf(peer, unit)), spreadOf(ratiosOf(ours, peer, unit), 2)]),
+      ...peerNames.flatMap((name) => {
+        const peer = peers.find((side) => side.name === name);
+        return peer ? [spreadOf(valuesOf(peer, unit)), spreadOf(ratiosOf(ours, peer, unit), 2)] : ['', ''];
+      }),
       sides.map(warmUpOf).join(', '),
     ];
   });

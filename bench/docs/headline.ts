@@ -8,13 +8,17 @@ interface Row {
   readonly ours: string;
   readonly theirs: string;
   readonly peer: string;
+  /** Kafka with `flush.messages=1`; empty for other brokers. */
+  readonly synced: string;
 }
 
 export function headlineTable(results: Results): string {
   const saved = (label: string, workload: string, unit: string): Row => {
     const { sides } = results[workload];
-    const [ours, theirs] = sides.map((side) => spreadOf(valuesOf(side, unit)).split(' ')[0]);
-    return { label, unit, ours, theirs, peer: sides[1].name };
+    const [ours, theirs, synced = ''] = sides.map(
+      (side) => `${spreadOf(valuesOf(side, unit)).split(' ')[0]}${side.isLevel ? '' : '†'}`,
+    );
+    return { label, unit, ours, theirs, synced, peer: sides[1].name };
   };
   const rows = [
     saved("Kafka's Java producer, 12 partitions", 'kafka-java', 'MB/s'),
@@ -29,12 +33,12 @@ export function headlineTable(results: Results): string {
     saved('AMQP, one durable queue with confirms', 'amqp-one', 'messages/s'),
     saved('RocketMQ, sent and consumed', 'rocketmq-remoting', 'messages/s'),
   ];
-  const head = ['Workload', 'Unit', 'RobustMQ', 'Other', 'Other broker'];
+  const head = ['Workload', 'Unit', 'RobustMQ', 'Other', 'Other broker', 'Kafka, synced'];
   return [head, head.map(() => '---'), ...rows.map(cellsOf)].map((cells) => `| ${cells.join(' | ')} |\n`).join('');
 }
 
-function cellsOf({ label, unit, ours, theirs, peer }: Row): string[] {
-  const [our, their] = [ours, theirs].map((figure) => Number(figure.replaceAll(',', '')));
+function cellsOf({ label, unit, ours, theirs, peer, synced }: Row): string[] {
+  const [our, their] = [ours, theirs].map((figure) => Number.parseFloat(figure.replaceAll(',', '')));
   const lead = isRate(unit) ? our - their : their - our;
-  return [label, unit, lead > 0 ? `**${ours}**` : ours, lead < 0 ? `**${theirs}**` : theirs, peer];
+  return [label, unit, lead > 0 ? `**${ours}**` : ours, lead < 0 ? `**${theirs}**` : theirs, peer, synced];
 }

@@ -14,7 +14,7 @@ const BYTES_AND_CPU = [...BYTES, 'CPU s/GB'];
 export const GROUPS: Readonly<Record<string, Group>> = {
   kafka: {
     title: 'Kafka, one node',
-    command: ['peers/one-node/one-node.ts', '--without', 'Apache Kafka, each batch synced'],
+    command: ['peers/one-node/one-node.ts'],
     workloads: {
       'kafka-java': BYTES_AND_CPU,
       'kafka-java-large': BYTES,
@@ -38,6 +38,7 @@ export const GROUPS: Readonly<Record<string, Group>> = {
     workloads: {
       'mqtt-crowd': ['MB resident'],
       'mqtt-one': MESSAGES,
+      'mqtt-large': MESSAGES,
       'mqtt-fan-out': MESSAGES,
       'mqtt-latency': LATENCY,
     },
@@ -45,11 +46,11 @@ export const GROUPS: Readonly<Record<string, Group>> = {
   amqp: {
     title: 'AMQP',
     command: ['peers/one-node/one-node.ts'],
-    workloads: { 'amqp-one': MESSAGES, 'amqp-each': MESSAGES },
+    workloads: { 'amqp-one': MESSAGES, 'amqp-large': MESSAGES, 'amqp-each': MESSAGES },
   },
   rocketmq: {
     title: 'RocketMQ',
     command: ['peers/one-node/one-node.ts'],
-    workloads: { 'rocketmq-remoting': MESSAGES },
+    workloads: { 'rocketmq-remoting': MESSAGES, 'rocketmq-large': MESSAGES },
   },
 };
