@@ -8,8 +8,8 @@
  */
 import { compressSync, uncompress, uncompressSync } from 'snappy';
 import { StorageError } from '../../runtime/errors.ts';
+import { free } from '../../runtime/free.ts';
 import { BYTES_PER_TICK, DecodeYielder } from './decode-yielder.ts';
-import { free } from './free.ts';
 
 const MAGIC = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00);
 const XERIAL_HEADER_BYTES = 16;

@@ -1,6 +1,6 @@
+import { free } from '../../runtime/free.ts';
 import type { Codec } from '../header.ts';
 import { decompress, inflate } from './codec.ts';
-import { free } from './free.ts';
 import { decompressLz4Into } from './lz4.ts';
 
 /** Holds the records of a batch of the usual maximum size, with room to spare. */

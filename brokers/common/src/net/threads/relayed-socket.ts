@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { systemClock } from '@robustmq/core/internal/job-worker';
+import { free, systemClock } from '@robustmq/core/internal/job-worker';
 import { FRAME, type LinkEnd, type RelayLink } from './relay-link.ts';
 import { CREDIT_BYTES, WINDOW_BYTES } from './window.ts';
 
@@ -79,7 +79,7 @@ export class RelayedSocket implements LinkEnd {
   #forward(chunk: Buffer): void {
     this.#link.send(this.#id, chunk, 0, chunk.length);
     this.#credit -= chunk.length;
-    free(chunk);
+    freeIfLarge(chunk);
   }
 
   #uncork(): void {
@@ -90,7 +90,7 @@ export class RelayedSocket implements LinkEnd {
   #wrote(copy: Buffer, error?: Error | null): void {
     if (error != null) return;
     this.#written += copy.length;
-    free(copy);
+    freeIfLarge(copy);
     if (this.#written < CREDIT_BYTES) return;
     this.#link.signal(this.#id, FRAME.credit, this.#written);
     this.#written = 0;
@@ -98,6 +98,6 @@ export class RelayedSocket implements LinkEnd {
 }
 
 /** This thread allocates few objects, so the garbage collector would let tens of megabytes of buffers pile up. */
-function free({ buffer, length }: Buffer): void {
-  if (length >= MIN_FREED_BYTES && length === buffer.byteLength && buffer instanceof ArrayBuffer) buffer.transfer(0);
+function freeIfLarge(bytes: Buffer): void {
+  if (bytes.length >= MIN_FREED_BYTES && bytes.length === bytes.buffer.byteLength) free(bytes);
 }
