@@ -101,13 +101,11 @@ it('leadership is transferred only to a voter, through gRPC and on any node', as
     const message = `node ${to} is not a metadata voter`;
     await expect.soft(call('TransferLeader', { to })).rejects.toThrow(message);
     for (const { member } of [one, learner, broker])
-      await expect
-        .soft(member.transfer(to))
-        .rejects.toMatchObject({
-          code: 'INVALID_ARGUMENT',
-          message: expect.stringContaining(message),
-          hint: 'The voters are: 1',
-        });
+      await expect.soft(member.transfer(to)).rejects.toMatchObject({
+        code: 'INVALID_ARGUMENT',
+        message: expect.stringContaining(message),
+        hint: 'The voters are: 1',
+      });
   }
   expect(await call('TransferLeader', {})).toEqual({});
 });
