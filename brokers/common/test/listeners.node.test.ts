@@ -23,6 +23,7 @@ const trusted = await readFile(pem('authority'));
 /** Opens a listener that writes the client's address and endpoint, then echoes its input. */
 async function openEcho(listener, clock = new VirtualClock()) {
   const counters = new Map();
+  const gauges = new Map();
   const reasons = [];
   const peers = [];
   const listeners = await openListeners({
@@ -35,6 +36,7 @@ async function openEcho(listener, clock = new VirtualClock()) {
     logger: { ...silentLogger, info: ({ why }) => reasons.push(why) },
     metrics: {
       ...noopMetrics,
+      gauge: (name, _help, read) => void gauges.set(name, read),
       counter: (name) => {
         const counter = { value: 0 };
         counters.set(name, counter);
@@ -56,6 +58,8 @@ async function openEcho(listener, clock = new VirtualClock()) {
     listener: listeners[0],
     port: listeners[0].port,
     count: (name) => counters.get(name).value,
+    /** A client can see the end of a connection on a thread before the listener does. */
+    allClosed: () => expect.poll(() => gauges.get('robust_listener_connections')()).toBe(0),
   };
 }
 
@@ -83,13 +87,15 @@ describe.each([2, 8])('a listener on %i cores', (cores) => {
   });
 
   test('accepts only certificates from its authorities when it requires client certificates', async () => {
-    const { port, listener, count, reasons } = await openEcho({ tls: { ...tls, clientAuthorities: pem('authority') } });
+    const { port, listener, count, reasons, allClosed } = await openEcho({
+      tls: { ...tls, clientAuthorities: pem('authority') },
+    });
     expect(listener.knowsClients).toBe(true);
     const connectAs = async (name) => {
       const own = name && { cert: await readFile(pem(name)), key: await readFile(pem(`${name}-key`)) };
       const socket = connectTls({ port, host: '127.0.0.1', servername: 'localhost', ca: trusted, ...own });
       socket.write('hello');
-      return readText(socket, 25);
+      return readText(socket, 25).finally(allClosed);
     };
     expect(await connectAs('client')).toContain('hello');
     for (const name of ['stranger', 'expired', undefined]) expect(await connectAs(name)).toBe('');
@@ -179,7 +185,7 @@ describe.each([2, 8])('a listener on %i cores', (cores) => {
     ['plain', {}],
     ['over TLS', { tls }],
   ])('carries bytes over WebSocket, %s', async (_, settings) => {
-    const { port, count } = await openEcho({ ...settings, webSocket: true });
+    const { port, count, allClosed } = await openEcho({ ...settings, webSocket: true });
     const url = `${settings.tls ? 'wss' : 'ws'}://localhost:${port}/any`;
     const socket = new WebSocket(url, ['other', 'echo'], { ca: trusted });
     let text = '';
@@ -194,6 +200,7 @@ describe.each([2, 8])('a listener on %i cores', (cores) => {
     expect(text).toMatch(/^127.0.0.1 .*:hello/);
     const page = await fetch(`http://127.0.0.1:${port}`).catch(() => undefined);
     expect(page?.status).toBe(settings.tls ? undefined : 426);
+    await allClosed();
     await turn();
     expect(count('robust_listener_handshakes_failed_total')).toBeGreaterThan(0);
   });
@@ -236,10 +243,11 @@ describe.each([2, 8])('a listener on %i cores', (cores) => {
   test.each([{}, { tls }, { webSocket: true }])(
     'counts a health check as neither a client nor a failure',
     async (settings) => {
-      const { port, peers, reasons, count } = await openEcho({ ...settings, proxyProtocol: true });
+      const { port, peers, reasons, count, allClosed } = await openEcho({ ...settings, proxyProtocol: true });
       const local = Buffer.from('0d0a0d0a000d0a515549540a20000000', 'hex');
       await readText(connectTcp(port, '127.0.0.1').end(local), 1);
       await readText(connectTcp(port, '127.0.0.1').end('no header'), 1);
+      await allClosed();
       expect(reasons).toEqual(['it does not begin with a PROXY header']);
       expect(count('robust_listener_handshakes_failed_total')).toBe(1);
       expect(peers).toEqual([]);
@@ -247,7 +255,7 @@ describe.each([2, 8])('a listener on %i cores', (cores) => {
   );
 
   test('closes silent connections, and refuses connections over its limit', async () => {
-    const { port, clock, count } = await openEcho({ tls, maxConnections: 2, maxConnectionsPerSecond: 3 });
+    const { port, clock, count, allClosed } = await openEcho({ tls, maxConnections: 2, maxConnectionsPerSecond: 3 });
     const silent = [connectTcp(port, '127.0.0.1'), connectTcp(port, '127.0.0.1')];
     await Promise.all(silent.map((socket) => once(socket, 'connect')));
     expect(await readText(connectTcp(port, '127.0.0.1'), 1)).toBe('');
@@ -255,6 +263,7 @@ describe.each([2, 8])('a listener on %i cores', (cores) => {
     const ends = silent.map((socket) => readText(socket, 1));
     await clock.advance(10_000);
     expect(await Promise.all(ends)).toEqual(['', '']);
+    await allClosed();
     expect(count('robust_listener_handshakes_failed_total')).toBe(2);
     const socket = connectTls({ port, host: '127.0.0.1', servername: 'localhost', ca: trusted });
     expect(await readText(socket, 5)).toContain('127.0');

@@ -13,8 +13,8 @@
  * - No message confirmed by AMQP or acknowledged by RocketMQ is lost, and RocketMQ transactions end once.
  *
  * `--alter` also moves the topics back and forth between two local-file instances. With `--tls` all clients use TLS.
- * With `--many-cores` the server starts the threads of a large machine. With `--power-cut`, which needs root, each kill
- * also discards all unsynced writes.
+ * With `--many-cores` the server starts the threads of a large machine.
+ * With `--power-cut`, which needs root, each kill also discards all unsynced writes.
  *
  * Prints one final line of JSON, and exits with 0 if nothing was found. A failed run keeps its data directory.
  */
