@@ -39,7 +39,9 @@ export class PartitionSet {
     const listed = new Array<FetchedPartition>(isFull ? topics.reduce(addPartitions, 0) : 0);
     const request = ++this.#requests;
     let count = 0;
-    for (const { topic: name, topicId, partitions } of topics) {
+    // in a generator, `for…of` allocates its iterator and results
+    for (let topicAt = 0, named = topics[0]; named !== undefined; named = topics[++topicAt]) {
+      const { topic: name, topicId, partitions } = named;
       if (partitions.length === 0) continue;
       const topic = this.#topics.get(name || topicId) ?? this.#addTopic(name, topicId);
       for (let at = 0, asked = partitions[0]; asked !== undefined; asked = partitions[++at]) {

@@ -55,7 +55,7 @@ export class SocketPort implements ConnectionPort, Flushable {
     const isFirst = this.#queue.length === 0;
     if (isFirst) this.#queue = parts.slice();
     else for (const part of parts) this.#queue.push(part);
-    for (const part of parts) this.#queuedBytes += part.length;
+    this.#queuedBytes = parts.reduce(addLength, this.#queuedBytes);
     this.#queuedHeld += heldBytes;
     if (buffers !== undefined && buffers.bytes > 0) this.#queuedBuffers = [...this.#queuedBuffers, buffers];
     // check immediately, because one turn can queue a hundred responses
@@ -77,7 +77,8 @@ export class SocketPort implements ConnectionPort, Flushable {
 
   flush(): void {
     const parts = this.#queue;
-    const [bytes, held] = [this.#queuedBytes, this.#queuedHeld];
+    const bytes = this.#queuedBytes;
+    const held = this.#queuedHeld;
     const buffers = this.#queuedBuffers;
     this.#queue = [];
     this.#queuedBuffers = NO_BUFFERS;
@@ -144,4 +145,8 @@ export class SocketPort implements ConnectionPort, Flushable {
     this.#queue = [];
     this.#queuedBuffers = NO_BUFFERS;
   }
+}
+
+function addLength(bytes: number, part: Uint8Array): number {
+  return bytes + part.length;
 }

@@ -1,6 +1,6 @@
 import { int32At, int64At } from '@robustmq/core/internal/batch';
 import { malformed } from '../errors.ts';
-import { SYNC_LIMIT_EXCEEDED, weightOf } from './sync-limit.ts';
+import { NO_SYNC_LIMIT, SYNC_LIMIT_EXCEEDED, weightOf } from './sync-limit.ts';
 import { readUuid } from './uuid.ts';
 
 /**
@@ -23,7 +23,7 @@ export class Reader {
   readonly #maxElements: number;
   #elements = 0;
   /** How many more elements may be read without yielding. */
-  syncLimit: number = Number.POSITIVE_INFINITY;
+  syncLimit: number = NO_SYNC_LIMIT;
 
   constructor(bytes: Buffer, at = 0, maxElements: number = MAX_ELEMENTS) {
     this.#maxElements = maxElements;

@@ -11,3 +11,6 @@ export const SYNC_LIMIT_EXCEEDED: Error = new Error('too many elements to decode
 export function weightOf(stringBytes: number): number {
   return stringBytes >>> 8;
 }
+
+/** More than any message has. A count that can be infinite would need an object of its own. */
+export const NO_SYNC_LIMIT: number = 2 ** 30 - 1;

@@ -94,8 +94,8 @@ export class WalFiles {
 
   /** Retired files do not count towards the limit, since they are replaced. */
   get #mayGrow(): boolean {
-    // asked after each group commit, so it builds no array
-    return this.#files.reduce((count, { state }) => count + (state === 'retired' ? 0 : 1), 0) < this.limit;
+    // asked after each group commit, so it builds no array and no closure
+    return this.#files.reduce(countUnretired, 0) < this.limit;
   }
 
   #add(state: 'free' | 'preparing'): WalFile {
@@ -172,7 +172,7 @@ export class WalFiles {
 
   get spare(): boolean {
     // a held file counts, because it returns without another checkpoint
-    return this.#files.some((file) => file.state === 'free') || this.#mayGrow;
+    return this.#files.some(isFree) || this.#mayGrow;
   }
 
   /** Sequence number of the lowest granted file, which is where the next group goes if nothing was written yet. */
@@ -213,4 +213,12 @@ export function isWalFileName(name: string): boolean {
 
 function isAvailable({ state, isHeld }: WalFile): boolean {
   return state === 'free' && isHeld !== true;
+}
+
+function isFree({ state }: WalFile): boolean {
+  return state === 'free';
+}
+
+function countUnretired(count: number, { state }: WalFile): number {
+  return state === 'retired' ? count : count + 1;
 }

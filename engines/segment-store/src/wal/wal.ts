@@ -381,7 +381,8 @@ export class Wal {
    * @returns the position up to which everything has settled: `end`, or less if there were more than `limit` entries
    */
   #settle(end: number, limit: number): number {
-    let [count, settled] = [0, end];
+    let count = 0;
+    let settled = end;
     for (let next = this.#pending.first; next !== undefined && next.end <= end; next = this.#pending.first) {
       if (count++ === limit) return settled;
       settled = next.end;
