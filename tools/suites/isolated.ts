@@ -7,6 +7,7 @@ export const ISOLATED: readonly string[] = [
   '{conformance,create-robust-engine,engines/*}/test/**/*.long.test.ts',
   'brokers/amqp/test/queue/held.long.test.ts',
   'brokers/kafka/test/mutate/mutate.long.test.ts',
+  'brokers/rocketmq/test/model/group-lifetime.long.test.ts',
   'core/test/batch/codec/codec.long.test.ts',
   'server/test/{features/cost/cost-forecast,node/pace,metrics/slow-metrics}.long.test.ts',
 ];

@@ -1,5 +1,6 @@
 import { Request, Status } from '../../../brokers/rocketmq/src/remoting/codes.ts';
 import { RemotingWire } from '../../support/remoting-wire.ts';
+import { until } from '../../support/wait.ts';
 import {
   createTopic,
   createTopicWithRecord,
@@ -248,6 +249,9 @@ export const remoting = {
   registered: () => Object.keys(Request),
   async prepare(site) {
     await asAdmin({ site }, 'HEART_BEAT', {}, heartbeat('g-rocket'));
-    await asAdmin({ site }, 'UPDATE_CONSUMER_OFFSET', { ...sharedFields(), commitOffset: 0 });
+    // the first request for a group's state loads it, and on a busy machine is told to come again
+    await until('the offset of the group', () =>
+      asAdmin({ site }, 'UPDATE_CONSUMER_OFFSET', { ...sharedFields(), commitOffset: 0 }).then(() => true),
+    );
   },
 };

@@ -160,6 +160,8 @@ describe('under the built-in retention', { timeout: 120_000 }, () => {
     // more offsets than a count examines, and holes within batches as well as between them
     for (let at = 0; at < 24; at++) await shard.append([encodeBatch(at % 6 === 5 ? [owed, ...others] : others)]);
     site.clock.leap(9 * DAY);
+    // decoding 120,000 records again and again would leave the node in this process no time for its work
+    await eventually(async () => (await shard.read(0, { maxBytes: 100_000 })).bytes).toBeLessThan(10_000);
     await eventually(async () => (await site.stored()).length).toBe(5);
     await cli('queue reset work --topic mqtt --to earliest');
     expect((await api('GET', 'queues/work')).positions[shard.index].backlog).toBe(5);
