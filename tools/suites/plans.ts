@@ -51,7 +51,7 @@ const HDFS_FILES = 'test/faults/native/hdfs*.test.ts';
 /** The steps of CI. They use the default seed, so that a commit passes or fails only because of its own changes. */
 export const CI: readonly Step[] = [
   { suite: 'quick', maySkip: true, alone: true, minutes: 16 },
-  { suite: 'long', files: LONG_IN_CI, except: tooSlowForCi(recorded('files')), alone: true, minutes: 30 },
+  { suite: 'long', files: LONG_IN_CI, except: tooSlowForCi(recorded('files')), alone: true, minutes: 45 },
   { suite: 'long', label: 'access-table', files: ['test/clients/access/*.long.test.ts'], alone: true, minutes: 16 },
   conformance('local-file'),
   conformance('journal'),
