@@ -8,15 +8,7 @@ import type { LetterPlace, Retried } from './entries.ts';
 import type { Member } from './queue-state.ts';
 import type { DispatcherEpoch, Source } from './records.ts';
 import type { QueueChanges, QueueSettings } from './settings.ts';
-import type {
-  Advance,
-  ChangedHeaders,
-  DeadReason,
-  DeliverableRange,
-  Outcome,
-  RetriedOffsets,
-  Taken,
-} from './window.ts';
+import type { Advance, ChangedHeaders, DeadReason, DeliverableRange, LettersRead, Outcome, Taken } from './window.ts';
 
 interface Commands {
   /** Creates the queue if it does not exist. */
@@ -40,8 +32,15 @@ interface Commands {
     Source & { readonly offset: number; readonly reason: DeadReason; readonly maxDeliveries: number },
     boolean | 'full',
   ];
-  /** Dead-letters a message. Without `letter` the message is just dropped. */
-  bury: [Source & { readonly offset: number; readonly letter: DeadLetterRecord | undefined }, boolean | RobustError];
+  /** Dead-letters a message. Without `letter` the message is just dropped. `readFrom`: its letter, if it was retried. */
+  bury: [
+    Source & {
+      readonly offset: number;
+      readonly readFrom: LetterPlace | undefined;
+      readonly letter: DeadLetterRecord | undefined;
+    },
+    boolean | RobustError,
+  ];
   /**
    * This command and the next five are for queues with a single dispatcher. Begins a new dispatcher epoch and returns
    * it with the state that the previous dispatcher left, or null if the queue has not started in the topic.
@@ -159,7 +158,7 @@ export interface Resumed {
 export interface TakeRequest extends Source {
   readonly stretch: DeliverableRange;
   /** If set, these are taken instead of `stretch`. */
-  readonly retried?: RetriedOffsets;
+  readonly retried?: LettersRead;
   readonly consumer: string;
   readonly max: number;
   readonly maxDeliveries: number;

@@ -256,8 +256,9 @@ export class DeadLetters {
     const { kind, name: consumer } = partsOf(queue);
     const left = new Map(messages.map((message) => [message.offset, message]));
     const end = async (offset: number, letter?: DeadLetterRecord): Promise<void> => {
+      const readFrom = left.get(offset)?.letter;
       left.delete(offset);
-      const answer = await ask(queue, 'bury', { topicId, shard: index, offset, letter });
+      const answer = await ask(queue, 'bury', { topicId, shard: index, offset, readFrom, letter });
       if (answer instanceof RobustError) throw answer;
       if (answer) this.#counters[letter === undefined ? 'dropped' : 'written'].value++;
     };

@@ -233,6 +233,6 @@ export class Entries {
   }
 }
 
-export function isSamePlace(a: LetterPlace, b: LetterPlace): boolean {
-  return a.topicId === b.topicId && a.shard === b.shard && a.offset === b.offset;
+export function isSamePlace(a: LetterPlace | undefined, b: LetterPlace | undefined): boolean {
+  return a?.topicId === b?.topicId && a?.shard === b?.shard && a?.offset === b?.offset;
 }

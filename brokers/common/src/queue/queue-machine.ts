@@ -222,10 +222,11 @@ function statusOf(
 
 /** Writes the dead letter and finishes the message in one step, so a crash leaves both or neither. */
 function deadLetter(state: QueueState, command: CommandOf<'bury'>, now: number, env: QueueEnvironment): Step<Answer> {
-  const { offset, letter } = command;
+  const { offset, readFrom, letter } = command;
   const find = (): QueueWindow | undefined => state.queues.get(command.queue)?.find(command);
   const window = find();
-  if (window?.get(offset)?.state !== 'dying' || window.publishing.has(offset)) return answer(command, false);
+  if (window?.asRead(offset, readFrom)?.state !== 'dying' || window.publishing.has(offset))
+    return answer(command, false);
   const onWritten = (at: number): Step<Answer> => {
     window.publishing.delete(offset);
     // the queue may have been deleted meanwhile

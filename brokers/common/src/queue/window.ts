@@ -42,7 +42,7 @@ export interface DeliverableRange {
 }
 
 /** What a consumer's node has found when it read retried letters. */
-export type RetriedOffsets = Readonly<Record<'found' | 'gone' | 'skipped', readonly Retried[]>>;
+export type LettersRead = Readonly<Record<'found' | 'gone' | 'skipped', readonly Retried[]>>;
 
 export interface TakeOptions {
   readonly consumer: string;
@@ -217,15 +217,21 @@ export class Window {
     this.#put({ offset, state: 'available', deliveries: 0, key, letter });
   }
 
+  /**
+   * The entry of a message that was read from `letter`, or else from the log. Undefined if it has been retried from a
+   * later letter since.
+   */
+  asRead(offset: number, letter: LetterPlace | undefined): Entry | undefined {
+    const entry = this.get(offset);
+    return isSamePlace(entry?.letter, letter) ? entry : undefined;
+  }
+
   /** Like {@link take}, for retried letters. Those in `gone` no longer exist, and those in `skipped` are not wanted. */
-  takeRetried({ found, gone, skipped }: RetriedOffsets, terms: TakeOptions): Taken[] {
+  takeRetried({ found, gone, skipped }: LettersRead, terms: TakeOptions): Taken[] {
     const deliverable = (read: readonly Retried[]): Entry[] =>
       read.flatMap(({ offset, letter }) => {
-        const entry = this.get(offset);
-        // the message may have failed again, and been retried from a later letter, since this one was read
-        return entry?.letter !== undefined && isSamePlace(entry.letter, letter) && this.#entries.isDeliverable(entry)
-          ? [entry]
-          : [];
+        const entry = this.asRead(offset, letter);
+        return entry !== undefined && this.#entries.isDeliverable(entry) ? [entry] : [];
       });
     this.lost += deliverable(gone).length;
     this.removeAll(deliverable([...gone, ...skipped]));

@@ -285,3 +285,27 @@ test('deleting a topic removes all of its state and none of other topics', () =>
   while (run.ask('forget', { topicId: 'gone' }) === 'more');
   expect([run.log, run.ask('topics')]).toEqual([before, ['kept']]);
 });
+
+test('a late request to bury a message leaves its later retry alone', () => {
+  const run = startedDriver();
+  const reject = () => {
+    run.ask('settle', { consumer: 'c', settlements: [{ offset: 0, outcome: 'reject' }] });
+    run.advanceTime(1);
+    return run.dying.splice(0).at(-1).messages[0].letter;
+  };
+  const failAgain = (letterOffset) => {
+    const letter = { topicId: 'dead', shard: 0, offset: letterOffset };
+    expect(run.ask('retry', { offset: 0, letter, logStart: 0 })).toBe('done');
+    const retried = { found: [{ offset: 0, letter }], gone: [], skipped: [] };
+    run.ask('take', { consumer: 'c', max: 1, maxDeliveries: 3, stretch: { from: 0, to: 0, messages: [] }, retried });
+    return reject();
+  };
+  const drop = (readFrom) => run.ask('bury', { offset: 0, readFrom, letter: undefined });
+  run.take('c', 1, [{ offset: 0 }]);
+  const original = reject();
+  expect(drop(original)).toBe(true);
+  const first = failAgain(0);
+  expect([drop(original), drop(first)]).toEqual([false, true]);
+  const second = failAgain(1);
+  expect([drop(first), drop(second)]).toEqual([false, true]);
+});
