@@ -1,6 +1,5 @@
-import { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
-import { ThreadSocket } from './threads/thread-socket.ts';
+import { isSocket } from './threads/thread-socket.ts';
 
 /** Up to this size, copying into one buffer is cheaper than a vectored write of small ones. */
 const JOIN_BYTES = 65_536;
@@ -93,7 +92,7 @@ let joinedOffset = 0;
 
 function writeJoined(socket: Writable, chunks: readonly Uint8Array[], bytes: number): void {
   // other streams do not reveal when they are done with a buffer
-  if (!(socket instanceof Socket || socket instanceof ThreadSocket)) {
+  if (!isSocket(socket)) {
     socket.write(Buffer.concat(chunks, bytes));
     return;
   }

@@ -1,16 +1,31 @@
 import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
+import type { Duplex } from 'node:stream';
+import { TLSSocket, type TlsOptions } from 'node:tls';
 import type { Address } from './endpoint.ts';
 import type { HandshakeScheduler } from './handshake-scheduler.ts';
 import { readProxyHeader } from './proxy-header.ts';
-import { certifiedName, type TlsHandshake } from './tls-handshake.ts';
+import { certifiedName, TlsHandshake } from './tls-handshake.ts';
 
 /** What a client has said before its protocol begins. */
 export interface Greeting {
+  /** Carries the protocol's bytes. */
+  readonly stream: Duplex;
   /** The host name that the client asked for. */
   readonly serverName: string | undefined;
   /** The name in the client's certificate. */
   readonly certificate: string | undefined;
+}
+
+/** Greets one listener's clients, on the event loop or on other threads. */
+export interface Greeter {
+  /** Creates the stream that stands for a socket which leaves this thread. */
+  readonly standIn?: () => Duplex;
+  /** Like {@link greet}. `owner` is the stand-in, or else the socket. */
+  greet(socket: Socket, owner: Duplex, onSource: (source: Address) => void): Promise<Greeting>;
+  /** Replaces the certificates for new connections. */
+  use(tls: TlsOptions): void;
+  /** Open connections are unaffected. */
+  stop?(): void;
 }
 
 export interface GreetingSteps {
@@ -23,6 +38,18 @@ export interface GreetingSteps {
 const CLOSED_WITHOUT_DATA = new Error('it closed without sending any data');
 /** A load balancer has checked the port, which is not a failure. */
 export const HEALTH_CHECK: Error = new Error('it was a health check');
+
+export function loopGreeter(
+  options: TlsOptions | undefined,
+  proxyProtocol: boolean,
+  scheduler: HandshakeScheduler,
+): Greeter {
+  const tls = options && new TlsHandshake(options);
+  return {
+    greet: (socket, _owner, onSource) => greet(socket, { proxyProtocol, tls, scheduler }, onSource),
+    use: (now) => tls?.use(now),
+  };
+}
 
 /**
  * Reads the PROXY header and runs the TLS handshake, as far as they are configured.

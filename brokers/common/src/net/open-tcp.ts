@@ -4,16 +4,14 @@ import type { SecureContextOptions, TlsOptions } from 'node:tls';
 import { errorMessage, spareThreads } from '@robustmq/core/internal/runtime';
 import { ClientLog, type LogLimit } from './client-log.ts';
 import { ConnectionLimiter } from './connection-limiter.ts';
-import { type Address, addressOf, endpointOf, peerOf } from './endpoint.ts';
-import { type Greeting, greet, HEALTH_CHECK } from './greeting.ts';
+import { addressOf, endpointOf, peerOf } from './endpoint.ts';
+import { type Greeter, HEALTH_CHECK, loopGreeter } from './greeting.ts';
 import { HandshakeScheduler } from './handshake-scheduler.ts';
 import type { ListenerSettings } from './listener-settings.ts';
 import { HANDSHAKE_TIMEOUT_MS, type ListenersOptions, type OpenListener } from './listener-types.ts';
 import { TcpListener } from './tcp-listener.ts';
-import { ThreadSocket } from './threads/thread-socket.ts';
 import { TlsThreads } from './threads/tls-threads.ts';
 import { loadTlsFiles, needsCertificate } from './tls-files.ts';
-import { TlsHandshake } from './tls-handshake.ts';
 
 /** Opens one of the configured `listeners` that is not QUIC. */
 export async function openTcp(
@@ -30,9 +28,12 @@ export async function openTcp(
     ...(settings.tls && needsCertificate(settings.tls)),
     ...(options.alpn !== undefined && { ALPNProtocols: [options.alpn] }),
   });
-  const usesThreads = files !== undefined && spareThreads() > 0 && options.needsSocket !== true;
-  const threads = usesThreads ? new TlsThreads(tlsOptions(files.context), proxyProtocol) : undefined;
-  const tls = files && !usesThreads ? new TlsHandshake(tlsOptions(files.context)) : undefined;
+  const tls = files && tlsOptions(files.context);
+  const scheduler = new HandshakeScheduler(clock);
+  const greeter: Greeter =
+    tls !== undefined && spareThreads() > 0 && options.needsSocket !== true
+      ? new TlsThreads(tls, proxyProtocol)
+      : loopGreeter(tls, proxyProtocol, scheduler);
   // loaded only when needed: Node's HTTP module adds a tenth to a node's startup time
   const webSocket = settings.webSocket
     ? new (await import('./web-socket.ts')).WebSocketHandshake(
@@ -44,17 +45,6 @@ export async function openTcp(
     : undefined;
   const limiter = new ConnectionLimiter(settings, options, setting);
   const handshaking = new Set<Duplex>();
-  const scheduler = new HandshakeScheduler(clock);
-
-  async function greetAnywhere(
-    socket: Socket,
-    owner: Duplex,
-    onSource: (source: Address) => void,
-  ): Promise<Greeting & { readonly stream: Duplex }> {
-    if (threads === undefined || !(owner instanceof ThreadSocket))
-      return greet(socket, { proxyProtocol, tls, scheduler }, onSource);
-    return { ...(await threads.greet(socket, owner, onSource)), stream: owner };
-  }
 
   /** Runs the configured handshakes in order: PROXY, TLS, WebSocket. */
   async function handshake(socket: Socket, owner: Duplex): Promise<void> {
@@ -63,7 +53,7 @@ export async function openTcp(
     const timeout = clock.timer(HANDSHAKE_TIMEOUT_MS, () => scheduler.run(() => owner.destroy()));
     handshaking.add(owner);
     try {
-      const { stream, serverName, certificate } = await greetAnywhere(socket, owner, (source) => (peer = source));
+      const { stream, serverName, certificate } = await greeter.greet(socket, owner, (source) => (peer = source));
       if (stream.destroyed) throw new Error('it ended after its handshake');
       const upgraded = await webSocket?.of(stream);
       options.connection(upgraded?.stream ?? stream, {
@@ -98,14 +88,14 @@ export async function openTcp(
     port,
     setting,
     reusePort: settings.reusePort === true,
-    ...(usesThreads && { standIn: () => new ThreadSocket() }),
+    standIn: greeter.standIn,
     connection: (socket, owner) => {
       if (limiter.admit(owner)) return void handshake(socket, owner);
       socket.destroy();
       owner.destroy();
     },
   });
-  const unwatch = files?.watch({ clock, logger, changed: (now) => (threads ?? tls)?.use(tlsOptions(now)) });
+  const unwatch = files?.watch({ clock, logger, changed: (now) => greeter.use(tlsOptions(now)) });
   return {
     protocol,
     host,
@@ -117,7 +107,7 @@ export async function openTcp(
     stop: () => {
       unwatch?.();
       listener.stop();
-      threads?.stop();
+      greeter.stop?.();
       for (const owner of handshaking) owner.destroy();
     },
   };

@@ -12,7 +12,7 @@ export interface TcpListenerOptions {
   /** Lets other processes of the same user bind the port too (SO_REUSEPORT). */
   readonly reusePort?: boolean;
   /** Creates the stream that will stand for a socket on another thread. Such a socket is not read here. */
-  readonly standIn?: () => Duplex;
+  readonly standIn?: (() => Duplex) | undefined;
   /** The connection counts as open until `owner` closes, which is the stand-in, or else the socket. */
   readonly connection: (socket: Socket, owner: Duplex) => void;
 }

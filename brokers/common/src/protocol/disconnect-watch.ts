@@ -1,7 +1,6 @@
-import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Clock, Timer } from '@robustmq/core';
-import { ThreadSocket } from '../net/threads/thread-socket.ts';
+import { isSocket } from '../net/threads/thread-socket.ts';
 
 const CHECK_INTERVAL_MS = 500;
 const READ_AHEAD_BYTES = 1_048_576;
@@ -63,11 +62,7 @@ export class DisconnectWatch {
       this.#readingAhead.add(this);
       this.#state.highWaterMark = READ_AHEAD_BYTES;
       stream.read(0);
-    } else if (
-      (stream instanceof Socket || stream instanceof ThreadSocket) &&
-      stream.writable &&
-      stream.writableLength === 0
-    ) {
+    } else if (isSocket(stream) && stream.writable && stream.writableLength === 0) {
       // this sends nothing, but fails once the peer or TCP keepalive has reset the connection
       stream.write(EMPTY);
     }

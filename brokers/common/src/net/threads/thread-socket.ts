@@ -1,9 +1,15 @@
-import { Duplex } from 'node:stream';
+import { Socket } from 'node:net';
+import { Duplex, type Writable } from 'node:stream';
 import { unpooledCopy } from '@robustmq/core/internal/runtime';
 import { FRAME, type LinkEnd, type RelayLink } from './relay-link.ts';
 import { CREDIT_BYTES, WINDOW_BYTES } from './window.ts';
 
 type Done = (error?: Error | null) => void;
+
+/** Whether writes go straight to a socket, on this thread or another. Those of WebSocket and QUIC streams do not. */
+export function isSocket(stream: Writable): boolean {
+  return stream instanceof Socket || stream instanceof ThreadSocket;
+}
 
 /**
  * The event loop's end of a connection whose socket is on another thread. Like a socket, it no longer refers to a

@@ -6,9 +6,9 @@ import { Worker } from 'node:worker_threads';
 import { systemClock, type Timer } from '@robustmq/core';
 import { spareThreads } from '@robustmq/core/internal/runtime';
 import type { Address } from '../endpoint.ts';
-import { type Greeting, HEALTH_CHECK } from '../greeting.ts';
+import { type Greeter, type Greeting, HEALTH_CHECK } from '../greeting.ts';
 import { FRAME, RelayLink } from './relay-link.ts';
-import type { ThreadSocket } from './thread-socket.ts';
+import { ThreadSocket } from './thread-socket.ts';
 import type { FromThread, ToThread } from './tls-worker.ts';
 
 /** Another thread starts when each has this many connections. */
@@ -17,6 +17,7 @@ const IDLE_MS = 300_000;
 const TICKET_KEY_BITS = 384;
 
 interface Waiting {
+  readonly stream: ThreadSocket;
   resolve(greeting: Greeting): void;
   reject(error: Error): void;
   onSource(source: Address): void;
@@ -30,7 +31,8 @@ let lastListener = 0;
  * Runs one listener's TLS connections on other threads: their sockets, PROXY headers, handshakes and encryption. The
  * event loop gets the plain bytes.
  */
-export class TlsThreads {
+export class TlsThreads implements Greeter {
+  readonly standIn = (): ThreadSocket => new ThreadSocket();
   readonly #id = ++lastListener;
   readonly #proxyProtocol: boolean;
   #tls: TlsOptions;
@@ -42,23 +44,21 @@ export class TlsThreads {
     this.#proxyProtocol = proxyProtocol;
   }
 
-  /** Replaces the certificates for new connections. */
   use(tls: TlsOptions): void {
     this.#tls = withTicketKeys(tls);
     this.#informed = new WeakSet();
   }
 
-  /** Like `greet`. The socket, from which nothing has been read, leaves this thread, and `stream` stands for it. */
+  /** The socket, from which nothing has been read, leaves this thread. */
   greet(socket: Socket, stream: ThreadSocket, onSource: Waiting['onSource']): Promise<Greeting> {
     const thread = leastBusy();
     if (!this.#informed.has(thread)) thread.post({ listener: this.#id, tls: this.#tls });
     this.#informed.add(thread);
     return new Promise((resolve, reject) =>
-      thread.serve(this.#id, this.#proxyProtocol, socket, stream, { resolve, reject, onSource }),
+      thread.serve(this.#id, this.#proxyProtocol, socket, { stream, resolve, reject, onSource }),
     );
   }
 
-  /** Open connections are unaffected. */
   stop(): void {
     for (const thread of threads) thread.post({ listener: this.#id, tls: undefined });
   }
@@ -105,12 +105,12 @@ class TlsThread {
     this.#worker.postMessage(message, transfer as ArrayBuffer[]);
   }
 
-  serve(listener: number, proxyProtocol: boolean, socket: Socket, stream: ThreadSocket, waiting: Waiting): void {
+  serve(listener: number, proxyProtocol: boolean, socket: Socket, waiting: Waiting): void {
     do this.#lastId = (this.#lastId + 1) >>> 0;
     while (this.#link.ends.has(this.#lastId));
     const id = this.#lastId;
     this.post({ listener, id, socket, proxyProtocol }, [socket]);
-    stream.attach(this.#link, id);
+    waiting.stream.attach(this.#link, id);
     this.#waiting.set(id, waiting);
     this.#worker.ref();
     this.#idle?.cancel();
@@ -128,7 +128,7 @@ class TlsThread {
     const waiting = this.#waiting.get(message.id);
     this.#waiting.delete(message.id);
     if (message.source !== undefined) waiting?.onSource(message.source);
-    if ('greeting' in message) waiting?.resolve(message.greeting);
+    if ('greeting' in message) waiting?.resolve({ ...message.greeting, stream: waiting.stream });
     else waiting?.reject(message.why === undefined ? HEALTH_CHECK : new Error(message.why));
   }
 

@@ -18,7 +18,7 @@ export type ToThread =
 
 export type FromThread =
   | Pages
-  | { readonly id: number; readonly source: Address | undefined; readonly greeting: Greeting }
+  | { readonly id: number; readonly source: Address | undefined; readonly greeting: Omit<Greeting, 'stream'> }
   /** Without a reason, it was a health check. */
   | { readonly id: number; readonly source: Address | undefined; readonly why: string | undefined };
 
