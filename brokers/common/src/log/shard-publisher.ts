@@ -5,7 +5,6 @@ import {
   isStorageError,
   type RecordToWrite,
   type Shard,
-  type ShardAppendOptions,
   StorageError,
 } from '@robustmq/core';
 import { BATCH_HEADER_BYTES, encodeBatchPaced } from '@robustmq/core/internal/batch';
@@ -265,8 +264,7 @@ export class ShardPublisher {
           await credit;
       // keeping both copies would double the memory that a hung store holds
       else for (const pending of records) pending.record = ENCODED;
-      // the published types omit both options
-      const options: ShardAppendOptions & Record<string, unknown> = { link, hasValidCrcs: true };
+      const options = { link, hasValidCrcs: true };
       return (await (appendOnce?.(this.#shard, batches, link) ?? this.#shard.append(batches, options))).base;
     } catch (cause) {
       if (records[0]?.record === ENCODED) restoreRecords(records, batches);

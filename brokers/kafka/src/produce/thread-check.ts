@@ -41,6 +41,8 @@ export class ThreadCheck {
     found: readonly (Topic | KafkaFailure)[],
     context: RequestContext,
   ): Promise<void> | undefined {
+    const memory = context.frameMemory;
+    if (memory === undefined) return undefined;
     const ranges: number[] = [];
     let work = 0;
     for (const [at, { partitionData }] of topics.entries())
@@ -50,9 +52,8 @@ export class ThreadCheck {
         ranges.push(isSent ? records.byteOffset : 0, isSent ? records.length : 0);
         if (isSent) work += workOf(records, context);
       }
-    const memory = work < MIN_THREAD_WORK ? undefined : context.frameMemory;
-    const job = memory && context.services.validation.validate({ memory, ranges });
-    return job?.then(
+    if (work < MIN_THREAD_WORK) return undefined;
+    return context.services.validation.validate({ memory, ranges })?.then(
       (validated) => {
         this.#memory = validated.memory;
         this.#times = validated.times;
