@@ -46,7 +46,7 @@ export class Shards {
     this.#environment = environment;
     this.#allocateProducerId = allocateProducerId;
     this.#table = table;
-    this.#openAhead = new OpenAhead(environment.clock, (topic) => this.#ownLogs(topic));
+    this.#openAhead = new OpenAhead((topic, from) => this.#ownLogs(topic, from));
     this.#ownerOfUnwritten = { node: environment.nodeId, epoch: 0, unavailable: undefined };
   }
 
@@ -212,10 +212,12 @@ export class Shards {
   }
 
   /** Ends early if the topic is deleted or the node stops. */
-  *#ownLogs(topic: Topic): Iterable<ShardLog> {
-    const isOver = (): boolean => this.#environment.signal.aborted || this.#table.byId(topic.id) === undefined;
-    for (let index = 0; index < topic.shards && !isOver(); index++)
+  *#ownLogs(topic: Topic, from: number): Generator<ShardLog> {
+    if (this.#table.byId(topic.id) === undefined) return;
+    for (let step = 0; step < topic.shards; step++) {
+      const index = (from + step) % topic.shards;
       if (this.owns({ topic, index })) yield this.shard(topic, index).log;
+    }
   }
 
   /** A log stops when ownership is lost. If this node owns the shard again, this starts a new log. */

@@ -7,25 +7,29 @@ import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
 import { batch, openMemoryInstance, openNode } from './harness.ts';
 
 const SHARDS = 400;
+/** Appends to this many open all the others. */
+const ENOUGH = 56;
 
-async function setUp(clock = systemClock) {
+async function setUp({ clock = systemClock, durability = 'fsync' } = {}) {
   const meta = new MemoryMeta();
   const instance = await openMemoryInstance('memory', meta, 1 << 28);
+  Object.defineProperty(instance, 'capabilities', { value: { ...instance.capabilities, durability } });
   const create = vi.spyOn(instance.engine, 'create');
   const node = await openNode({ meta, clock, engines: new Map([['memory', instance]]) });
   onTestFinished(() => node.close());
   const { storage } = node;
   const topic = await storage.createTopic('t', { overrides: { shards: SHARDS } });
-  const shards = Array.from({ length: SHARDS }, (_, index) => storage.shard(topic, index));
+  // last first, so that the test's appends do not find shards that were opened ahead
+  const shards = Array.from({ length: SHARDS }, (_, index) => storage.shard(topic, SHARDS - 1 - index));
   const writeTo = async (some) => {
     for (const shard of some) await shard.append([batch(['a'])]);
   };
   return { storage, topic, shards, create, writeTo };
 }
 
-test('once a client has written to 32 shards, the others get their segments ahead, and only once', async () => {
+test('while a client writes to more and more shards, the others get their segments ahead, and only once', async () => {
   const { shards, create, writeTo } = await setUp();
-  await writeTo(shards.slice(0, 32));
+  await writeTo(shards.slice(0, ENOUGH));
   await vi.waitUntil(() => !shards.some(lacksOpenSegment), 20_000);
   expect(await shards.at(-1).offsets()).toMatchObject({ logStart: 0, committed: 0 });
   await writeTo(shards);
@@ -51,6 +55,21 @@ test('a topic that is written in few shards opens no others', async () => {
   expect(create).toHaveBeenCalledTimes(31);
 });
 
+test('a topic that is written in a tenth of its shards opens others only in proportion', async () => {
+  const { shards, create, writeTo } = await setUp();
+  await writeTo(shards.slice(0, 40));
+  await vi.waitUntil(() => create.mock.calls.length >= 40 + 9 * 16, 20_000);
+  await sleep(200);
+  expect(create).toHaveBeenCalledTimes(40 + 9 * 16);
+});
+
+test('an engine that is not durable gets no segment ahead, because a crash would count it as lost', async () => {
+  const { shards, create, writeTo } = await setUp({ durability: 'none' });
+  await writeTo(shards.slice(0, ENOUGH));
+  await sleep(200);
+  expect(create).toHaveBeenCalledTimes(ENOUGH);
+});
+
 test('a topic that is deleted meanwhile is not opened further', async () => {
   const { storage, topic, shards, create, writeTo } = await setUp();
   await writeTo(shards.slice(0, 32));
@@ -69,26 +88,27 @@ test('segments that their engine has sealed by itself are replaced ahead too', a
   const writers = shards.map(({ log }) => log.open.writer);
   for (const writer of writers) await writer.seal();
   // as the journal refuses the next append
-  for (const { log } of shards.slice(0, 32)) log.open.mustRoll = true;
-  await writeTo(shards.slice(0, 32));
+  for (const { log } of shards.slice(0, ENOUGH)) log.open.mustRoll = true;
+  await writeTo(shards.slice(0, ENOUGH));
   await vi.waitUntil(() => create.mock.calls.length === 2 * SHARDS && !shards.some(lacksOpenSegment), 20_000);
-  await writeTo(shards.slice(32));
+  await writeTo(shards.slice(ENOUGH));
   expect(create).toHaveBeenCalledTimes(2 * SHARDS);
   expect(await shards.at(-1).offsets()).toMatchObject({ logStart: 0, committed: 2 });
 });
 
 test('a segment that stays empty is removed, and is not opened ahead again', async () => {
   let aheadMs = 0;
-  const { shards, writeTo } = await setUp({ ...systemClock, monotonic: () => systemClock.monotonic() + aheadMs });
-  await writeTo(shards.slice(0, 32));
+  const clock = { ...systemClock, monotonic: () => systemClock.monotonic() + aheadMs };
+  const { shards, writeTo } = await setUp({ clock });
+  await writeTo(shards.slice(0, ENOUGH));
   await vi.waitUntil(() => !shards.some(lacksOpenSegment), 20_000);
   const openAfter = async (ms) => {
     aheadMs += ms;
     for (const { log } of shards) await upkeep(log);
     return shards.filter((shard) => !lacksOpenSegment(shard)).length;
   };
-  expect([await openAfter(60_000), await openAfter(300_000)]).toEqual([SHARDS, 32]);
-  await writeTo(shards.slice(32, 100));
+  expect([await openAfter(60_000), await openAfter(300_000)]).toEqual([SHARDS, ENOUGH]);
+  await writeTo(shards.slice(ENOUGH, 100));
   await sleep(50);
   expect(await openAfter(0)).toBe(100);
   expect(await shards[99].offsets()).toMatchObject({ logStart: 0, committed: 1 });
