@@ -21,7 +21,7 @@ const tls = { certificate: pem('server'), key: pem('server-key') };
 const trusted = await readFile(pem('authority'));
 
 /** Opens a listener that writes the client's address and endpoint, then echoes its input. */
-async function openEcho(listener, clock = new VirtualClock()) {
+async function openEcho(listener, clock = new VirtualClock(), onStream = undefined) {
   const counters = new Map();
   const gauges = new Map();
   const reasons = [];
@@ -44,6 +44,7 @@ async function openEcho(listener, clock = new VirtualClock()) {
       },
     },
     connection: (stream, peer) => {
+      if (onStream !== undefined) return onStream(stream);
       peers.push(peer);
       stream.on('error', () => {});
       stream.write(`${peer.host} ${peer.endpoint.host}:`);
@@ -203,6 +204,27 @@ describe.each([2, 8])('a listener on %i cores', (cores) => {
     await allClosed();
     await turn();
     expect(count('robust_listener_handshakes_failed_total')).toBeGreaterThan(0);
+  });
+
+  test.each([
+    ['plain', {}],
+    ['over TLS', { tls }],
+  ])('delivers what a WebSocket client sent before it closed, also after a late write, %s', async (_, settings) => {
+    const accepted = Promise.withResolvers();
+    const { port } = await openEcho({ ...settings, webSocket: true }, undefined, accepted.resolve);
+    const socket = new WebSocket(`${settings.tls ? 'wss' : 'ws'}://localhost:${port}`, ['echo'], { ca: trusted });
+    await once(socket, 'open');
+    for (const word of ['last ', 'words']) socket.send(Buffer.from(word));
+    socket.close();
+    await once(socket, 'close');
+    const stream = (await accepted.promise).on('error', () => {});
+    for (const count of [1, 2]) {
+      stream.cork();
+      const written = Array.from({ length: count }, () => new Promise((done) => stream.write('late', done)));
+      stream.uncork();
+      await Promise.all(written);
+    }
+    expect(await readText(stream, 10)).toBe('last words');
   });
 
   test.each([

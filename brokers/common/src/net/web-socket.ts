@@ -74,11 +74,15 @@ export class WebSocketHandshake {
 /** Each write is one message. Writes that have queued up share a system call. */
 function streamOf(webSocket: WebSocket, socket: Duplex): Duplex {
   const stream = createWebSocketStream(webSocket);
-  stream._writev = (chunks, done) => {
+  const send = (chunks: { chunk: Buffer }[], done: (error?: Error) => void): void => {
+    // a failed write would destroy the stream, with what the client has sent before it closed
+    if (webSocket.readyState !== webSocket.OPEN) return void done();
     socket.cork();
     for (const [at, { chunk }] of chunks.entries()) webSocket.send(chunk, at === chunks.length - 1 ? done : undefined);
     socket.uncork();
   };
+  stream._writev = send;
+  stream._write = (chunk, _encoding, done) => send([{ chunk }], done);
   return stream;
 }
 
