@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { connect as connectTcp } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
-import { connect as connectTls } from 'node:tls';
+import { connect as connectTls, TLSSocket } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import { openListeners, ThreadSocket } from '@robustmq/broker-common/internal/net';
@@ -50,8 +50,17 @@ async function listen(settings = {}) {
     await expect.poll(() => accepted.get(raw.localPort)).toBeInstanceOf(ThreadSocket);
     return { raw, client, server: accepted.get(raw.localPort) };
   };
-  return { dial, connect };
+  return { dial, connect, accepted };
 }
+
+test('TLS stays on the event loop on a Node that cannot move a socket to a thread', async () => {
+  vi.spyOn(process, 'versions', 'get').mockReturnValue({ ...process.versions, node: '26.5.1' });
+  onTestFinished(() => void vi.restoreAllMocks());
+  const { dial, accepted } = await listen();
+  const { raw, client } = dial();
+  await once(client, 'secureConnect');
+  await expect.poll(() => accepted.get(raw.localPort)).toBeInstanceOf(TLSSocket);
+});
 
 test('each of many connections gets its own bytes in order, however both sides write and pause', async () => {
   const { connect } = await listen();

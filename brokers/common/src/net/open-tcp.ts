@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { SecureContextOptions, TlsOptions } from 'node:tls';
-import { errorMessage, spareThreads } from '@robustmq/core/internal/runtime';
+import { errorMessage } from '@robustmq/core/internal/runtime';
 import { ClientLog, type LogLimit } from './client-log.ts';
 import { ConnectionLimiter } from './connection-limiter.ts';
 import { addressOf, endpointOf, peerOf } from './endpoint.ts';
@@ -10,7 +10,7 @@ import { HandshakeScheduler } from './handshake-scheduler.ts';
 import type { ListenerSettings } from './listener-settings.ts';
 import { HANDSHAKE_TIMEOUT_MS, type ListenersOptions, type OpenListener } from './listener-types.ts';
 import { TcpListener } from './tcp-listener.ts';
-import { TlsThreads } from './threads/tls-threads.ts';
+import { hasTlsThreads, TlsThreads } from './threads/tls-threads.ts';
 import { loadTlsFiles, needsCertificate } from './tls-files.ts';
 
 /** Opens one of the configured `listeners` that is not QUIC. */
@@ -31,7 +31,7 @@ export async function openTcp(
   const tls = files && tlsOptions(files.context);
   const scheduler = new HandshakeScheduler(clock);
   const greeter: Greeter =
-    tls !== undefined && spareThreads() > 0 && options.needsSocket !== true
+    tls !== undefined && hasTlsThreads() && options.needsSocket !== true
       ? new TlsThreads(tls, proxyProtocol)
       : loopGreeter(tls, proxyProtocol, scheduler);
   // loaded only when needed: Node's HTTP module adds a tenth to a node's startup time

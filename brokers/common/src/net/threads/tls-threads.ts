@@ -27,6 +27,11 @@ interface Waiting {
 const threads = new Set<TlsThread>();
 let lastListener = 0;
 
+/** The threads need spare cores, and Node 26.6 to move sockets to them. */
+export function hasTlsThreads(): boolean {
+  return spareThreads() > 0 && !/^26\.[0-5]\./.test(process.versions.node);
+}
+
 /**
  * Runs one listener's TLS connections on other threads: their sockets, PROXY headers, handshakes and encryption. The
  * event loop gets the plain bytes.
