@@ -34,6 +34,8 @@ export class SegmentIndex {
   readonly #segments = new Map<SegmentId, SharedPlacement>();
   readonly #placements = new Map<string, SharedPlacement>();
   readonly #closing = new AbortController();
+  /** Not linked to `#closing`: Node keeps linked signals alive, and with them a simulated node that was killed. */
+  #attempt: AbortController | undefined;
   readonly #attempted = new Condition();
   #wasAttempted = false;
   #following: Promise<void> | undefined;
@@ -65,6 +67,7 @@ export class SegmentIndex {
 
   async close(): Promise<void> {
     this.#closing.abort();
+    this.#attempt?.abort();
     await this.#following;
   }
 
@@ -88,8 +91,7 @@ export class SegmentIndex {
     const { rows } = this.#options;
     const attempt = new AbortController();
     const { signal } = attempt;
-    // Node would keep the watch of an `AbortSignal.any` alive, and with it a simulated node that was killed
-    this.#closing.signal.addEventListener('abort', () => attempt.abort(), { signal });
+    this.#attempt = attempt;
     const unlisted = new Set(this.#segments.keys());
     /** The listing skips these rows, because its page may be older than the watch's event. */
     let watched: Set<SegmentId> | undefined = new Set();
