@@ -85,7 +85,7 @@ export interface FileSystem {
   mkdir(path: string): Promise<void>;
   /** Makes creations, renames and unlinks in `path` durable. */
   syncDirectory(path: string): Promise<void>;
-  /** Bytes that an unprivileged process may still write on the file system that holds `path`. */
+  /** Bytes that an unprivileged process may still write on the file system of `path`; 2^53 - 1 if it has no size. */
   freeBytes(path: string): Promise<number>;
   /**
    * The same file system for a worker thread. Functions cannot be passed between threads, so this names a module to

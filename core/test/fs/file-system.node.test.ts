@@ -181,3 +181,7 @@ test('a lock that cannot be recreated is named in the error', async () => {
   await writeFile(join(dir, 'LOCK.level'), '');
   await expect(lockDirectory(dir)).rejects.toThrow(/LOCK\.level/);
 });
+
+test.runIf(process.platform === 'linux')('a file system that reports no size does not count as full', async () => {
+  expect(await nodeFileSystem.freeBytes('/proc')).toBe(Number.MAX_SAFE_INTEGER);
+});

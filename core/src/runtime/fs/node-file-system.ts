@@ -33,7 +33,8 @@ export const nodeFileSystem: FileSystem = {
   },
   freeBytes: async (path) => {
     const disk = await statfs(path);
-    return disk.bavail * blockBytesOf(disk);
+    // ramfs and some FUSE file systems report no size
+    return disk.blocks === 0 ? Number.MAX_SAFE_INTEGER : disk.bavail * blockBytesOf(disk);
   },
   worker: {
     module: new URL(import.meta.url.endsWith('.ts') ? './node-sync.ts' : './node-sync.js', import.meta.url).href,
