@@ -230,6 +230,27 @@ describe.each([2, 8])('a listener on %i cores', (cores) => {
   test.each([
     ['plain', {}],
     ['over TLS', { tls }],
+  ])('delivers what a WebSocket client sent if it leaves without awaiting the close frame, %s', async (_, settings) => {
+    const accepted = Promise.withResolvers();
+    const { port } = await openEcho({ ...settings, webSocket: true }, undefined, accepted.resolve);
+    const socket = new WebSocket(`${settings.tls ? 'wss' : 'ws'}://localhost:${port}`, ['echo'], { ca: trusted });
+    await once(socket, 'open');
+    const stream = (await accepted.promise).on('error', () => {});
+    // once the stream is full, the later frames are parsed, and answered, only after the socket has ended
+    const filler = 'x'.repeat(stream.readableHighWaterMark);
+    socket.send(Buffer.from(filler));
+    await expect.poll(() => stream.readableLength).toBe(filler.length);
+    socket.ping();
+    socket.send(Buffer.from('last words'));
+    socket.close();
+    socket._socket.end();
+    await once(socket, 'close');
+    expect((await readText(stream, filler.length + 10)).slice(filler.length)).toBe('last words');
+  });
+
+  test.each([
+    ['plain', {}],
+    ['over TLS', { tls }],
   ])('takes the client’s address from a PROXY header, %s', async (_, settings) => {
     const { port } = await openEcho({ ...settings, proxyProtocol: true });
     const header = Buffer.from(

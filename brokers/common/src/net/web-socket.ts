@@ -114,6 +114,8 @@ class RegroupedSocket extends Duplex {
   }
 
   override _writev(chunks: { chunk: Buffer }[], done: (error?: Error | null) => void): void {
+    // ws answers pings and the close frame when it gets to them, which may be after the client has left
+    if (!this.#socket.writable) return void done();
     this.#socket.cork();
     for (const [at, { chunk }] of chunks.entries())
       this.#socket.write(chunk, at === chunks.length - 1 ? done : undefined);

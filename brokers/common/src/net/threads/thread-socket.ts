@@ -30,6 +30,8 @@ export class ThreadSocket extends Duplex implements LinkEnd {
 
   constructor() {
     super({ allowHalfOpen: false });
+    // as for an accepted socket, an error ends only this connection
+    this.on('error', () => {});
   }
 
   attach(link: RelayLink, id: number): void {
