@@ -1,7 +1,7 @@
 /**
- * Preloaded into each node under test. Each minute, every thread forces a garbage collection, which V8 would not run for
- * hours under light load. Those with an event loop also report their heap usage. SIGUSR2 writes a heap snapshot of the
- * main thread; compare two taken hours apart to see what grows.
+ * Preloaded into each node under test. Each minute, every thread forces a garbage collection, which V8 would not run
+ * for hours under light load. Those with an event loop also report their heap usage. SIGUSR2 writes a heap snapshot of
+ * the main thread; compare two taken hours apart to see what grows.
  */
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

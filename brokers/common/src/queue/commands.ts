@@ -32,7 +32,7 @@ interface Commands {
     Source & { readonly offset: number; readonly reason: DeadReason; readonly maxDeliveries: number },
     boolean | 'full',
   ];
-  /** Dead-letters a message. Without `letter` the message is just dropped. `readFrom`: its letter, if it was retried. */
+  /** Dead-letters a message, or drops it without `letter`. `readFrom` is its earlier letter, if it was retried. */
   bury: [
     Source & {
       readonly offset: number;
