@@ -25,7 +25,12 @@ class World {
   /** No upload and no recovery completes before this time. */
   hangsUntil = 0;
   outcomes = [];
-  sink = { published: (token, error, _name, offset) => this.outcomes.push({ token, error, offset }) };
+  /** Which tokens are exactly-once records. */
+  isOnce = () => false;
+  sink = {
+    published: (token, error, _name, offset) => this.outcomes.push({ token, error, offset }),
+    isExactlyOnce: (token) => this.isOnce(token),
+  };
   #storages = new Map();
 
   async start({ seed = 0, owner = 1, isIdempotent = false, retryForMs = 600_000, recoverTimeoutMs = 600_000 } = {}) {
@@ -46,7 +51,8 @@ class World {
     this.shard = this.storage.shard(this.topic, 0);
     await this.run(this.storage.moveShard(this.topic, 0, owner));
     await this.until(() => this.shard.owner === owner);
-    const appendOnce = isIdempotent ? idempotentAppends(this, retryForMs) : undefined;
+    this.isOnce = () => isIdempotent;
+    const appendOnce = idempotentAppends(this, retryForMs);
     const limits = { maxPendingBytes: memory.limit, retryForMs, appendOnce };
     this.publisher = new Publisher({ protocol: 'test', clock, memory, metrics: noopMetrics, ...limits });
     return this;
@@ -172,6 +178,16 @@ it.each(SEEDS)('stores idempotent appends once and in order, even if they time o
   const world = await new World().start({ seed, owner: 1 + (seed % 2), recoverTimeoutMs: 400, isIdempotent: true });
   expect(await world.simulate(200, 0.02)).toEqual(range(200));
   expect(world.outcomes.filter(({ error }) => error !== undefined)).toEqual([]);
+});
+
+it.each(SEEDS)('never repeats an exactly-once record among others, and keeps the order (seed %i)', async (seed) => {
+  const limits = { recoverTimeoutMs: 400, retryForMs: seed % 4 < 2 ? 600_000 : 900 };
+  const world = await new World().start({ seed, owner: 1 + (seed % 2), ...limits });
+  world.isOnce = (token) => token % 7 === 1;
+  const log = await world.simulate(200, 0.02);
+  const firstCopies = [...new Set(log)];
+  expect(firstCopies).toEqual(firstCopies.toSorted((a, b) => a - b));
+  expect(log.filter(world.isOnce)).toEqual(firstCopies.filter(world.isOnce));
 });
 
 it.each(SEEDS)(

@@ -280,6 +280,10 @@ class CombinedSink implements PublishSink {
     this.complete = new Promise((resolve) => (this.#onComplete = resolve));
   }
 
+  isExactlyOnce(token: number): boolean {
+    return this.#from.isExactlyOnce?.(token) === true;
+  }
+
   published(token: number, error: StorageError | undefined, name: string): void {
     this.#error ??= error;
     if (--this.#left > 0) return;

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 import { identify } from '@robustmq/broker-common/internal/access';
-import { Publisher } from '@robustmq/broker-common/internal/log';
+import { idempotentAppends, Publisher } from '@robustmq/broker-common/internal/log';
 import { Bridge, MappingHistory, TopicMapping, TopicRouter } from '@robustmq/broker-common/internal/mqtt';
 import {
   ConnectionGate,
@@ -110,6 +110,7 @@ export class MqttBroker implements Broker {
       metrics,
       maxPendingBytes: MAX_PENDING_BYTES,
       retryForMs: settings.publishRetryMs,
+      appendOnce: idempotentAppends(ctx, settings.publishRetryMs),
       mayDrop: () => hasOtherStores({ storage }),
     });
     const unroutable = metrics.counter(

@@ -290,6 +290,10 @@ export class Connection implements SessionPort, TransportOwner {
   }
 
   /** Called by the publisher once per token. For QoS 0 it is called only if the message is refused. */
+  isExactlyOnce(token: number): boolean {
+    return this.session.acks.qosOf(token) === 2;
+  }
+
   published(token: number, error: StorageError | undefined, topic: string): void {
     this.onPublishResult(token, error, topic, error === undefined ? this.#successReasonFor(topic) : 0);
   }

@@ -1,8 +1,9 @@
 import type { Socket } from 'node:net';
 import { shardOf } from '@robustmq/broker-common/internal/topics';
+import { StorageError } from '@robustmq/core';
 import { LocalNodes } from '@robustmq/core/internal/testing';
 import { connectAsync, type IClientOptions, connect as mqttConnect } from 'mqtt';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { TwoStores } from '../../../core/test/storage/two-stores.ts';
 import { type StartedBroker, type StartOptions, startOn } from './start-broker.ts';
 
@@ -290,6 +291,19 @@ describe.each(['hangs', 'refuses'] as const)('a connection that also publishes t
     await until('good/a one');
     expect(node.metric('robust_publish_dropped_total')).toBe(4);
   });
+});
+
+test('a QoS 2 message of a clean session is stored once if its node loses the shard during the append', async () => {
+  const { client, subscribe, until } = await connect();
+  await run(subscribe('good/a'));
+  const [shard] = world.shards('good');
+  const append = shard.append.bind(shard);
+  vi.spyOn(shard, 'append').mockImplementationOnce(async (...args) => {
+    await append(...args);
+    throw new StorageError('NOT_OWNER', 'another node has taken the shard', { outcome: 'unknown' });
+  });
+  for (const value of ['one', 'two']) await run(client.publishAsync('good/a', value, { qos: 2 }));
+  expect(await run(until('good/a two'))).toEqual(['good/a one', 'good/a two']);
 });
 
 describe.each(['a single node', 'a cluster'])('QoS 2 messages that wait for a store on %s', (kind) => {

@@ -29,7 +29,7 @@ export function idempotentAppends(
       timeoutMs,
       isOrdered: true,
       counters: { forwarded: { value: 0 }, forwardedAgain: { value: 0 } },
-      route: () => ({ append: async (batches) => shard.append(batches), moved: signal }),
+      route: () => ({ append: (batches) => shard.append(batches, { hasValidCrcs: true }), moved: signal }),
       instance: () => shard.topic.settings.engine,
       allocateProducerId: () => storage.allocateProducerId(),
     });

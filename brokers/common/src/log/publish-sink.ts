@@ -7,6 +7,8 @@ export interface PublishSink {
    * name it was published under, and `offset` is its offset on success.
    */
   published(token: number, error: StorageError | undefined, name: string, offset?: number): void;
+  /** Whether the protocol forbids storing this record twice. Such a record needs the publisher's `appendOnce`. */
+  isExactlyOnce?(token: number): boolean;
   /** The client has disconnected. After a failure it resends its unacknowledged messages in order. */
   readonly hasEnded?: boolean;
 }

@@ -33,7 +33,10 @@ export interface ShardPublisherOptions {
   readonly clock: Clock;
   readonly memory: MemoryShare;
   readonly retryForMs: number;
-  /** Replaces `Shard.append`. If it gives up with an unknown outcome, the records fail and are not appended again. */
+  /**
+   * Replaces `Shard.append` for a batch with an exactly-once record, and costs a copy of it. If it gives up with an
+   * unknown outcome, the records fail and are not appended again.
+   */
   readonly appendOnce?: IdempotentAppend;
 }
 
@@ -240,7 +243,7 @@ export class ShardPublisher {
     let count = 0;
     for (const { bytes: recordBytes, failure } of this.#waiting) {
       // a failed record must not be acknowledged with the rest of its group
-      if (this.#options.appendOnce !== undefined && failure !== this.#waiting[0]?.failure) break;
+      if (failure !== this.#waiting[0]?.failure) break;
       if (count > 0 && (bytes + recordBytes > limit || count >= this.#maxRecords)) break;
       bytes += recordBytes;
       count++;
@@ -252,7 +255,7 @@ export class ShardPublisher {
   async #append(group: readonly PendingRecord[], link?: AppendLink): Promise<AppendOutcome> {
     const records = group.filter(mayAppend);
     if (records.length === 0) return asStorageError(group[0]?.failure);
-    const { appendOnce } = this.#options;
+    const appendOnce = records.some(isExactlyOnce) ? this.#options.appendOnce : undefined;
     let batches: readonly Uint8Array[] = [];
     try {
       const encoded = this.#encode(records);
@@ -269,7 +272,7 @@ export class ShardPublisher {
     } catch (cause) {
       if (records[0]?.record === ENCODED) restoreRecords(records, batches);
       const error = asStorageError(cause);
-      // the append may have been applied: a duplicate is acceptable for QoS 1, but not for QoS 0
+      // the append may have been applied: a duplicate is acceptable only for an at-least-once record
       if (error.outcome === 'unknown')
         for (const pending of group) if (pending.sink === undefined || appendOnce) pending.failure = error;
       return error;
@@ -305,6 +308,10 @@ export class ShardPublisher {
 
 function mayAppend({ failure }: PendingRecord): boolean {
   return failure === undefined;
+}
+
+function isExactlyOnce({ sink, token }: PendingRecord): boolean {
+  return sink?.isExactlyOnce?.(token) === true;
 }
 
 function restoreRecords(group: readonly PendingRecord[], batches: readonly Uint8Array[]): void {

@@ -35,6 +35,10 @@ export class ReplyQueue implements PublishSink {
     this.#advance();
   }
 
+  isExactlyOnce(): boolean {
+    return true;
+  }
+
   published(token: number, error: StorageError | undefined): void {
     if (error === undefined) this.#entries.delete(token);
     else this.#failed(error);

@@ -29,6 +29,11 @@ export class AckQueue {
     return this.#first + this.#pending.push({ packetId, qos, reason: undefined }) - 1;
   }
 
+  /** Undefined some time after the acknowledgement. */
+  qosOf(token: number): 1 | 2 | undefined {
+    return this.#pending[token - this.#first]?.qos;
+  }
+
   /** Calls `send` for each acknowledgement that is due now. */
   settle(token: number, reason: number, send: (ack: PendingAck, reason: number) => void): void {
     const ack = this.#pending[token - this.#first];
