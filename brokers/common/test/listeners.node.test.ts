@@ -76,6 +76,15 @@ async function readText(socket, bytes) {
   return text;
 }
 
+/** Returns a WebSocket client and the server's stream for it, which nobody reads yet. */
+async function connectWebSocket(settings) {
+  const accepted = Promise.withResolvers();
+  const { port } = await openEcho({ ...settings, webSocket: true }, undefined, accepted.resolve);
+  const socket = new WebSocket(`${settings.tls ? 'wss' : 'ws'}://localhost:${port}`, ['echo'], { ca: trusted });
+  await once(socket, 'open');
+  return { socket, stream: (await accepted.promise).on('error', () => {}) };
+}
+
 describe.each([2, 8])('a listener on %i cores', (cores) => {
   beforeEach(() => pretendCores(cores));
 
@@ -210,14 +219,10 @@ describe.each([2, 8])('a listener on %i cores', (cores) => {
     ['plain', {}],
     ['over TLS', { tls }],
   ])('delivers what a WebSocket client sent before it closed, also after a late write, %s', async (_, settings) => {
-    const accepted = Promise.withResolvers();
-    const { port } = await openEcho({ ...settings, webSocket: true }, undefined, accepted.resolve);
-    const socket = new WebSocket(`${settings.tls ? 'wss' : 'ws'}://localhost:${port}`, ['echo'], { ca: trusted });
-    await once(socket, 'open');
+    const { socket, stream } = await connectWebSocket(settings);
     for (const word of ['last ', 'words']) socket.send(Buffer.from(word));
     socket.close();
     await once(socket, 'close');
-    const stream = (await accepted.promise).on('error', () => {});
     for (const count of [1, 2]) {
       stream.cork();
       const written = Array.from({ length: count }, () => new Promise((done) => stream.write('late', done)));
@@ -231,11 +236,7 @@ describe.each([2, 8])('a listener on %i cores', (cores) => {
     ['plain', {}],
     ['over TLS', { tls }],
   ])('delivers what a WebSocket client sent if it leaves without awaiting the close frame, %s', async (_, settings) => {
-    const accepted = Promise.withResolvers();
-    const { port } = await openEcho({ ...settings, webSocket: true }, undefined, accepted.resolve);
-    const socket = new WebSocket(`${settings.tls ? 'wss' : 'ws'}://localhost:${port}`, ['echo'], { ca: trusted });
-    await once(socket, 'open');
-    const stream = (await accepted.promise).on('error', () => {});
+    const { socket, stream } = await connectWebSocket(settings);
     // once the stream is full, the later frames are parsed, and answered, only after the socket has ended
     const filler = 'x'.repeat(stream.readableHighWaterMark);
     socket.send(Buffer.from(filler));

@@ -4,9 +4,9 @@
  */
 import { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket } from 'ws';
+import type { Done } from './threads/thread-socket.ts';
 import type { FrameRegrouper } from './web-socket-frames.ts';
 
-type Done = (error?: Error | null) => void;
 type Chunks = readonly { readonly chunk: Buffer }[];
 
 /** Each write is one message. */

@@ -4,7 +4,8 @@ import { unpooledCopy } from '@robustmq/core/internal/runtime';
 import { FRAME, type LinkEnd, type RelayLink } from './relay-link.ts';
 import { CREDIT_BYTES, WINDOW_BYTES } from './window.ts';
 
-type Done = (error?: Error | null) => void;
+/** The callback of a stream's write. */
+export type Done = (error?: Error | null) => void;
 
 /** Whether writes go straight to a socket, on this thread or another. Those of WebSocket and QUIC streams do not. */
 export function isSocket(stream: Writable): boolean {
