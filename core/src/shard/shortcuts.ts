@@ -5,7 +5,7 @@
 
 import type { Allocate } from '../engine/built-in-reader.ts';
 import type { Isolation, ReadOptions, Shard, ShardRead } from '../shard.ts';
-import { type RecentRead, readRecentOf } from './read/reading.ts';
+import { readRecentOf } from './read/reading.ts';
 import { LogShard } from './shard.ts';
 import type { AppendListener } from './write/append-listener.ts';
 
@@ -32,7 +32,7 @@ export function readRecent(
   maxBytes: number,
   isolation: Isolation,
   allocate: Allocate,
-): RecentRead | undefined {
+): ShardRead | undefined {
   if (!LogShard.isUnwrapped(shard) || !shard.isLocal) return undefined;
   return readRecentOf(shard.log, from, maxBytes, isolation, allocate);
 }

@@ -70,13 +70,11 @@ export function addRead(
   shard: Shard,
   round: ReadRound,
   read: ShardRead,
-  { chunks, aborted, bytes }: Pick<ShardRead, 'aborted' | 'bytes'> & { readonly chunks: Uint8Array[] },
+  { chunks, aborted, bytes }: Pick<ShardRead, 'chunks' | 'aborted' | 'bytes'>,
 ): void {
   context.fetches.served(shard, one.asked.currentLeaderEpoch, read.offsets.epoch);
   for (const chunk of chunks) context.buffers.adopt(chunk);
-  if (one.chunks.length === 0) one.chunks = chunks;
-  // no spread: the chunks may exceed the argument limit of a call
-  else for (const chunk of chunks) one.chunks.push(chunk);
+  one.chunks = one.chunks.length === 0 ? chunks : one.chunks.concat(chunks);
   if (aborted.length > 0) one.aborted = [...one.aborted, ...aborted];
   context.countRecords(
     read.next - one.from <= MAX_UNCOUNTED_OFFSETS ? read.next - one.from : recordsIn(read, one.from),

@@ -157,7 +157,7 @@ function newPartitionFetch(
     asked,
     shard: isRefused ? undefined : target,
     filtered,
-    chunks: [],
+    chunks: NONE,
     aborted: NONE,
     from: filtered?.from ?? asked.fetchOffset,
     bytes: 0,

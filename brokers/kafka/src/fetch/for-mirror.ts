@@ -44,15 +44,17 @@ export function adaptForMirror(one: PartitionFetch): void {
     aborted.push({ producerId: -1 - Math.ceil(at), first: -end, last: -end });
   one.aborted = aborted;
   if (isVoidCommit === undefined) return;
-  for (const chunk of one.chunks.splice(0)) {
+  const chunks: Uint8Array[] = [];
+  for (const chunk of one.chunks) {
     let start = 0;
     forEachBatch(chunk, (header, at) => {
       if (!isVoidCommit(header, chunk, at)) return;
-      one.chunks.push(chunk.subarray(start, at), skipMarker(nextOffset(header)));
+      chunks.push(chunk.subarray(start, at), skipMarker(nextOffset(header)));
       start = at + header.bytes;
     });
-    one.chunks.push(chunk.subarray(start));
+    chunks.push(chunk.subarray(start));
   }
+  one.chunks = chunks;
 }
 
 /** Reads the arrival times from the list that {@link adaptForMirror} fills. */

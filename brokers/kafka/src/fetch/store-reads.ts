@@ -51,7 +51,7 @@ export async function readFromStores(ordered: (PartitionFetch | undefined)[], ro
       }
       if (!fits(read, round)) continue;
       const kept = one.filtered === undefined ? read : await applyFilter(context, one.filtered, read);
-      addRead(context, one, shard, round, read, { ...kept, chunks: [...kept.chunks] });
+      addRead(context, one, shard, round, read, kept);
       if (isMixed || read.bytes > maxBytes || (at >= prefetchedTo && clock.monotonic() - now < SLOW_READ_MS)) continue;
       prefetchedTo = readAhead(ordered, at + 1, prefetchedTo, read.bytes, round);
     } catch (error) {
@@ -122,7 +122,7 @@ function skipGap({ version }: RequestContext, one: PartitionFetch, next: number)
   one.from = next;
   if (version < MARKERS_SINCE_VERSION) return 0;
   const marker = skipMarker(next);
-  one.chunks.push(marker);
+  one.chunks = [...one.chunks, marker];
   one.bytes += marker.length;
   return marker.length;
 }

@@ -83,13 +83,10 @@ export class FilteredRead {
    * Completes the partition's response. If a permission was revoked during the read, the response is emptied and the
    * client fetches again.
    */
-  finish(chunks: Uint8Array[]): void {
-    if (this.#mapper.isRevoked?.() === true) {
-      chunks.length = 0;
-      return;
-    }
+  finish(chunks: readonly Uint8Array[]): readonly Uint8Array[] {
+    if (this.#mapper.isRevoked?.() === true) return [];
     const end = this.#endMarker();
-    if (end !== undefined) chunks.push(end);
+    return end === undefined ? chunks : [...chunks, end];
   }
 
   /** Returns the marker that ends the response, if one is needed. */

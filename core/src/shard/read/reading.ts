@@ -29,9 +29,6 @@ type PieceOptions = Parameters<SegmentReader['read']>[1];
 /** The maximum number of times a read looks up the chain when segments disappear while it is reading. */
 const MAX_CHAIN_READS = 3;
 
-/** The caller owns the array. */
-export type RecentRead = ShardRead & { readonly chunks: Uint8Array[] };
-
 const NO_ABORTS: ShardRead['aborted'] = Object.freeze([]);
 
 export function offsetsOf(log: LogView): ShardOffsets {
@@ -51,7 +48,7 @@ export function readRecentOf(
   maxBytes: number,
   isolation: Isolation | undefined,
   allocate: Allocate,
-): RecentRead | undefined {
+): ShardRead | undefined {
   const { open } = log;
   if (open === undefined) return undefined;
   const offsets = offsetsOf(log);

@@ -59,8 +59,8 @@ export class AppendEntry implements Sequenced {
   nextProducer: AppendEntry | undefined;
   /** Undefined once the caller has been told. */
   #listener: AppendListener | undefined;
-  #error: unknown;
-  #duplicates: AppendEntry[] | undefined;
+  /** The duplicates that wait for the outcome, or after a rejection the error for later ones. */
+  #shared: AppendEntry[] | { readonly error: unknown } | undefined;
 
   /** @throws BATCH_INVALID, BATCH_TOO_LARGE, INVALID_ARGUMENT */
   constructor(
@@ -132,7 +132,7 @@ export class AppendEntry implements Sequenced {
     if (listener === undefined) return;
     this.#listener = undefined;
     listener.appended(base, next, duplicate);
-    if (this.#duplicates !== undefined) for (const entry of this.#duplicates) entry.resolve(base, next, true);
+    if (Array.isArray(this.#shared)) for (const entry of this.#shared) entry.resolve(base, next, true);
   }
 
   reject(error: unknown): void {
@@ -140,16 +140,17 @@ export class AppendEntry implements Sequenced {
     const listener = this.#listener;
     if (listener === undefined) return;
     this.#listener = undefined;
-    this.#error = error;
+    const duplicates = this.#shared;
+    this.#shared = { error };
     listener.failed(error);
-    if (this.#duplicates !== undefined) for (const entry of this.#duplicates) entry.reject(error);
+    if (Array.isArray(duplicates)) for (const entry of duplicates) entry.reject(error);
   }
 
   /** Gives a duplicate the outcome of this entry, which is in flight. Its caller may have stopped waiting. */
   shareWith(duplicate: AppendEntry): void {
-    this.#duplicates ??= [];
-    if (this.#listener === undefined) duplicate.reject(this.#error);
-    else this.#duplicates.push(duplicate);
+    this.#shared ??= [];
+    if (Array.isArray(this.#shared)) this.#shared.push(duplicate);
+    else duplicate.reject(this.#shared.error);
   }
 
   /** Replaces a transaction marker's placeholder batch with the final one, which has the same length. */

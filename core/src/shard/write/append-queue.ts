@@ -56,6 +56,11 @@ export class AppendQueue {
     return this.#inflight > 0;
   }
 
+  /** Whether appends wait to be dispatched again, or for a recovery. */
+  get hasFailed(): boolean {
+    return this.#refused.length + this.#unknown.length > 0;
+  }
+
   /** Whether an append that has timed out may still be stored. */
   get hasOverdue(): boolean {
     return (this.#overdue?.size ?? 0) > 0;

@@ -139,6 +139,8 @@ export class Dispatcher implements Dispatchable {
     if (environment.originOf(topic).isCopy) return;
     const isUpload = open !== undefined && isStore(open.instance);
     const since = environment.clock.monotonic() - (isUpload ? ACCEPTED_UPLOAD_TIMEOUT_MS : ACCEPTED_APPEND_TIMEOUT_MS);
+    // the usual case, which must allocate nothing: every busy shard is checked
+    if (!this.queue.hasFailed && (this.#sent.first?.sentAt ?? Number.POSITIVE_INFINITY) > since) return;
     const inFlight = this.#sent.toArray().flatMap(({ sentAt, entries }) => (sentAt <= since ? entries : []));
     this.queue.timeOutAccepted(inFlight, since);
   }
