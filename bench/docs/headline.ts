@@ -34,7 +34,10 @@ export function headlineTable(results: Results): string {
     saved('RocketMQ, sent and consumed', 'rocketmq-remoting', 'messages/s'),
   ];
   const head = ['Workload', 'Unit', 'RobustMQ', 'Other', 'Other broker', 'Kafka, synced'];
-  return [head, head.map(() => '---'), ...rows.map(cellsOf)].map((cells) => `| ${cells.join(' | ')} |\n`).join('');
+  const table = [head, head.map(() => '---'), ...rows.map(cellsOf)]
+    .map((cells) => `| ${cells.join(' | ')} |\n`)
+    .join('');
+  return table.includes('†') ? `${table}\n† was still changing when the warm-up ended.\n` : table;
 }
 
 function cellsOf({ label, unit, ours, theirs, peer, synced }: Row): string[] {
