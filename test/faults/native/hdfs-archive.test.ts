@@ -27,7 +27,7 @@ const NO_FAILOVER_RETRY = { 'dfs.client.failover.max.attempts': 1, 'dfs.blocksiz
 
 const RULES = Object.entries(TOPICS).map(
   ([name, { after, segmentBytes }]) =>
-    `  - { match: "${name}", archive: { to: lake, after: ${after}ms, keepLocal: 0 }, segment: { bytes: ${segmentBytes} } }`,
+    `  - { match: "${name}", archive: { to: lake, after: ${after}, keepLocal: 0 }, segment: { bytes: ${segmentBytes} } }`,
 );
 
 const configFor = (lake: EngineSettings, rules = RULES): string => `

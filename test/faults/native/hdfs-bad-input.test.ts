@@ -132,9 +132,10 @@ describe('A node whose HDFS cannot be used', () => {
     await expectRecoversWithStore(remove, lake({ path: '/a-file' }), /STORE_MISCONFIGURED/, /Check nameNodes and path/);
   });
 
-  test('because its token file does not exist yet', () =>
+  test('because its token file is still empty', () =>
     inFolder(async (folder) => {
       const file = join(folder, 'token');
+      await writeFile(file, '');
       const own = { path: '/later', user: undefined, delegationTokenFile: file };
       const bad = lakeBehindProxy(
         acceptingToken(() => 'first'),
@@ -143,7 +144,7 @@ describe('A node whose HDFS cannot be used', () => {
       await expectRecoversWithStore(
         () => writeFile(file, 'first\n'),
         bad,
-        /STORE_DENIED.*ENOENT/s,
+        /STORE_DENIED.*is empty/s,
         /GETDELEGATIONTOKEN/,
       );
     }));
@@ -217,6 +218,7 @@ describe('A node with invalid settings does not start', () => {
     ['both a user and a token are set', { delegationToken: 'x' }, /Set only one of them/],
     ['the path is not a valid HDFS name', { path: '/a:b' }, /cannot contain a colon/],
     ['both a token and a token file are set', { user: undefined, ...TWO_TOKENS }, /Set only one of them/],
+    ['the token file does not exist', { user: undefined, delegationTokenFile: 'no-such' }, /no-such"? cannot be read/],
     ['the certificate file does not exist', { caFile: 'no-such.pem' }, /no-such\.pem cannot be read/],
     ['the authorize module does not exist', { authorize: './no-such.js' }, /there is no file .*no-such\.js/],
   ])('because %s', (_, own, hint) => expectStartRefused(lake(own), 'CONFIG_VALUE', hint));

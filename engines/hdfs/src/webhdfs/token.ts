@@ -39,7 +39,7 @@ export class TokenFile implements DelegationToken {
   readonly #clock: Clock;
   #refreshedAt = 0;
 
-  /** Reads the file if it exists. A node can start without it and serve the data on other engines. */
+  /** A node can start before the file has a token, and serve the data on other engines. */
   static async open(path: string, clock: Clock): Promise<TokenFile> {
     const file = new TokenFile(path, clock);
     await file.refresh().catch(() => {}); // the first request reports the error

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { systemClock } from '@robustmq/core';
 import type { FileStore } from '@robustmq/engine-objects/internal';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -68,14 +69,15 @@ describe('HDFS as a file store', () => {
       const { beans } = await (await fetch(`${server.dataNode.httpAddress}/jmx?qry=${query}`)).json();
       return beans[0].FsyncCount;
     };
+    // the DataNode caches its metrics for ten seconds, so an earlier count may lack the syncs of other tests
+    await sleep(11_000);
     const before = await syncs();
     await store.put('c/ab12/seg/synced', [Buffer.from('whole')], { uid: 'one' });
     const upload = await store.beginUpload('c/ab12/seg/parts', { uid: 'two' });
     await store.putPart('c/ab12/seg/parts', upload, 1, [Buffer.from('part')]);
     await store.completeUpload('c/ab12/seg/parts', upload, ['1']);
-    // the DataNode caches its metrics for ten seconds
     await expect.poll(syncs, { timeout: 25_000, interval: 500 }).toBe(before + 2);
-  }, 40_000);
+  }, 51_000);
 
   test('deletes a folder recursively', async () => {
     const before = await open();
