@@ -98,6 +98,7 @@ export interface Shard {
   endOffsetForEpoch(epoch: number): Promise<{ readonly epoch: number; readonly end: number }>;
   /**
    * Deletes the records below `before`. They become unreadable immediately; storage is freed in whole segments.
+   * Readers trim what they have finished, so this ignores `settings.protected`. Check that for a client's request.
    * @returns the new log start.
    */
   trim(before: number): Promise<number>;

@@ -56,6 +56,8 @@ export interface TopicSettings {
     /** An open segment is sealed when it reaches this age. */
     readonly ms: number;
   };
+  /** Requests that would delete the topic or its records are refused. Its own retention still applies. */
+  readonly protected?: boolean;
   /** `delete`: apply retention. `compact`: keep the newest record of each key. `compact,delete`: both. */
   readonly cleanup: 'delete' | 'compact' | 'compact,delete';
   /** How long a compacted topic keeps a tombstone. */
@@ -132,6 +134,7 @@ export interface TopicOverrides {
   readonly shards?: number | null;
   readonly retention?: { readonly ms?: number | null; readonly bytes?: number | null };
   readonly segment?: { readonly bytes?: number | null; readonly ms?: number | null };
+  readonly protected?: boolean | null;
   readonly cleanup?: TopicSettings['cleanup'] | null;
   readonly deleteRetentionMs?: number | null;
   readonly minCompactionLagMs?: number | null;

@@ -7,7 +7,12 @@ export const SETTING_GROUPS: Readonly<Record<string, Readonly<Record<string, str
     'segment.ms': 'Segment age',
     engineSettings: 'Engine options',
   },
-  Retention: { 'retention.ms': 'Keep records for', 'retention.bytes': 'Size limit of a shard', cleanup: 'Cleanup' },
+  Retention: {
+    'retention.ms': 'Keep records for',
+    'retention.bytes': 'Size limit of a shard',
+    cleanup: 'Cleanup',
+    protected: 'Protected from deletion',
+  },
   Archive: {
     'archive.to': 'Archive to',
     'archive.after': 'Archive after',

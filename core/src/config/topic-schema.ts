@@ -42,6 +42,10 @@ export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
     bytes: size('Roll the segment at this size', DEFAULT_SEGMENT_BYTES, 1024),
     ms: duration('Roll the segment at this age; unless set, at `retention.ms` if that is shorter', DEFAULT_SEGMENT_MS),
   }),
+  protected: {
+    type: 'boolean',
+    description: 'Refuse to delete the topic, and any request or change that deletes its records; false unless set',
+  },
   cleanup: {
     type: 'string',
     enum: ['delete', 'compact', 'compact,delete'],

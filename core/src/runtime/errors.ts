@@ -85,6 +85,7 @@ export const STORAGE_CODES = {
   TOPIC_EXISTS: { outcome: 'none', retryable: false },
   TOPIC_INVALID: { outcome: 'none', retryable: false },
   TOPIC_MIRRORED: { outcome: 'none', retryable: false },
+  TOPIC_PROTECTED: { outcome: 'none', retryable: false },
   QUEUE_FULL: { outcome: 'none', retryable: false },
   SHARD_UNKNOWN: { outcome: 'none', retryable: false },
   ENGINE_UNKNOWN: { outcome: 'none', retryable: false },

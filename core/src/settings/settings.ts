@@ -36,6 +36,7 @@ const SETTING_PATHS = [
   'retention.bytes',
   'segment.bytes',
   'segment.ms',
+  'protected',
   'cleanup',
   'deleteRetentionMs',
   'minCompactionLagMs',
@@ -115,6 +116,8 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
     shards: values.shards,
     retention: { ms: values['retention.ms'], bytes: values['retention.bytes'] },
     segment: { bytes: values['segment.bytes'], ms: values['segment.ms'] },
+    // brokers delete their own state
+    ...(values.protected !== undefined && !isInternal(name) && { protected: values.protected }),
     cleanup: values.cleanup,
     deleteRetentionMs: deleteRetentionOf(name, values.deleteRetentionMs),
     minCompactionLagMs: values.minCompactionLagMs,

@@ -75,7 +75,7 @@ export class StorageCluster {
     const own = table.policy;
     const first = async (): Promise<TopicPolicy> => {
       const { protectData, acceptDataLoss } = this.#options;
-      if (protectData === true && acceptDataLoss !== true) await refuseRiskyStart(this.#environment, table);
+      if (protectData === true) await refuseRiskyStart(this.#environment, table, acceptDataLoss === true);
       return own;
     };
     const policy = await SharedPolicy.open(this.#environment, own, applyPolicy, first);

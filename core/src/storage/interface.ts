@@ -115,7 +115,7 @@ export interface MoveOptions {
 export interface PolicyOptions {
   /**
    * Throws RULES_RISK_DATA if an existing topic would get a weaker engine, or would lose records because its rule no
-   * longer applies.
+   * longer applies. TOPIC_PROTECTED is thrown regardless.
    */
   readonly protectData?: boolean;
 }

@@ -6,6 +6,7 @@ import type { ShardEnvironment } from '../shard/environment.ts';
 import { exceededLimitWarnings, storedBatchWarnings } from '../topics/batch-limits.ts';
 import { checkPolicy } from '../topics/check-policy.ts';
 import { listOfTopics, policyRisks, refuseRisks } from '../topics/policy-risks.ts';
+import { checkProtectionFormat } from '../topics/protection.ts';
 import { RecordedRules } from '../topics/recorded-rules.ts';
 import type { TopicRow, TopicTable } from '../topics/table.ts';
 import type { PolicyOptions } from './interface.ts';
@@ -35,7 +36,7 @@ export class StoragePolicy {
 
   set(policy: TopicPolicy, shared: SharedPolicy | undefined, { protectData = false }: PolicyOptions = {}): void {
     checkPolicy(policy, { engines: this.#environment.engines });
-    if (protectData && shared === undefined) this.#refuseRiskyPolicy(this.#table.rows(), policy);
+    if (shared === undefined) this.#refuseRiskyPolicy(this.#table.rows(), policy, protectData);
     if (shared === undefined) this.apply(policy);
     else shared.warnIfDifferent(policy);
   }
@@ -46,14 +47,17 @@ export class StoragePolicy {
     { protectData = false }: PolicyOptions = {},
   ): Promise<void> {
     checkPolicy(policy, this.#environment);
-    for (const [, settings] of settingsOfPolicy(policy)) checkEnginesEverywhere(settings, this.#environment.cluster);
-    if (protectData) this.#refuseRiskyPolicy(await this.#table.currentRows(), policy);
+    for (const [, settings] of settingsOfPolicy(policy)) {
+      checkEnginesEverywhere(settings, this.#environment.cluster);
+      checkProtectionFormat(settings, this.#environment);
+    }
+    this.#refuseRiskyPolicy(await this.#table.currentRows(), policy, protectData);
     if (shared === undefined) this.apply(policy);
     else await shared.set(policy);
   }
 
-  #refuseRiskyPolicy(rows: Iterable<TopicRow>, to: TopicPolicy): void {
-    refuseRisks(policyRisks(rows, { from: this.#table.policy, to }, this.#environment.engines));
+  #refuseRiskyPolicy(rows: Iterable<TopicRow>, to: TopicPolicy, protectData: boolean): void {
+    refuseRisks(policyRisks(rows, { from: this.#table.policy, to }, this.#environment.engines, !protectData));
   }
 
   apply(policy: TopicPolicy): void {

@@ -55,6 +55,7 @@ import { TopicChanges, unknownTopic } from '../topics/changes.ts';
 import { droppedBytes } from '../topics/dropped-segments.ts';
 import { KeptSegments } from '../topics/kept-segments.ts';
 import { ProducerIds } from '../topics/producer-ids.ts';
+import { refuseIfProtected } from '../topics/protection.ts';
 import { refuseRiskyStart } from '../topics/recorded-rules.ts';
 import { shardLimitWarnings } from '../topics/shard-limit.ts';
 import { StoredBytes } from '../topics/stored.ts';
@@ -240,7 +241,7 @@ class NodeStorage implements InternalStorage {
     await this.#table.start();
     if (protectData === true) await checkQueueRules(this.#environment, this.#table, acceptDataLoss === true);
     if (protectData === true && this.#environment.cluster === undefined) {
-      if (acceptDataLoss !== true) await refuseRiskyStart(this.#environment, this.#table);
+      await refuseRiskyStart(this.#environment, this.#table, acceptDataLoss === true);
       this.#policies.record();
     }
     this.#changes.warnIfInternalShardsDiffer();
@@ -321,6 +322,7 @@ class NodeStorage implements InternalStorage {
   async deleteTopic(name: string, options?: DeleteOptions): Promise<void> {
     const topic = this.topic(name);
     if (topic === undefined) throw unknownTopic(name);
+    refuseIfProtected(topic);
     const remove = async (): Promise<void> => {
       // during the wait, another request may have deleted the topic and a new one may have taken its name
       if (this.topic(name)?.id !== topic.id) throw unknownTopic(name);

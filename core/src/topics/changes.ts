@@ -21,6 +21,7 @@ import type { Topic, TopicOverrides } from '../topic.ts';
 import { ERASE_ANNOTATION } from './deleted-topics.ts';
 import { checkMirrorChanges, checkMirrorEngines } from './mirrored/refusal.ts';
 import { rememberCompaction } from './mirrored/settings.ts';
+import { checkProtectedChange, checkProtectionFormat, refuseIfProtected } from './protection.ts';
 import { checkShardLimit } from './shard-limit.ts';
 import {
   deletingKey,
@@ -142,6 +143,7 @@ export class TopicChanges {
     const overrides = mergeOverrides({}, options.overrides ?? {});
     const { settings } = resolveSettings(name, overrides, this.#table.policy);
     checkRequest(overrides, settings, this.#environment, name);
+    checkProtectionFormat(overrides, this.#environment);
     if (this.#table.get(name) !== undefined) throw new StorageError('TOPIC_EXISTS', `topic ${name} exists already`);
     if (!isInternal(name)) checkEnginesEverywhere(overrides, this.#environment.cluster);
     await refuseLocalTopic(this.#environment, settings);
@@ -222,6 +224,8 @@ export class TopicChanges {
     const changed = topicOf(row, this.#table.policy);
     const { settings } = changed;
     checkRequest(changes, settings, this.#environment, name);
+    checkProtectionFormat(changes, this.#environment);
+    checkProtectedChange(known.topic, changed, this.#environment.engines);
     if (!isInternal(name)) checkEnginesEverywhere(changes, this.#environment.cluster);
     if (changes.engine !== undefined || changes.archive !== undefined)
       await refuseLocalTopic(this.#environment, settings);
@@ -318,6 +322,7 @@ export class TopicChanges {
     if (known === undefined) throw unknownTopic(name);
     if (known.topic.internal && !isHeldTopic(name))
       throw new StorageError('TOPIC_INVALID', `brokers keep their state in ${name}: it cannot be deleted`);
+    refuseIfProtected(known.topic);
     const marks = erases ? { annotations: { [ERASE_ANNOTATION]: 'true' } } : {};
     const row = { ...known.row, overrides: mergeOverrides(known.row.overrides, marks) };
     const keys = [deletingKey(row.id), ...(row.promoted ? [retiredKey(name)] : [])];

@@ -29,12 +29,16 @@ type Environment = Pick<ShardEnvironment, 'meta' | 'engines' | 'clock' | 'random
 
 /**
  * An empty topic has nothing to lose, since no client can write before the start.
- * @throws RULES_RISK_DATA if the table's policy puts records at risk, compared with the one that the node last had
+ * @throws TOPIC_PROTECTED, RULES_RISK_DATA if the table's policy puts records at risk, compared with the node's last
  */
-export async function refuseRiskyStart(environment: Environment, table: TopicTable): Promise<void> {
+export async function refuseRiskyStart(
+  environment: Environment,
+  table: TopicTable,
+  acceptsLoss: boolean,
+): Promise<void> {
   const { engines, logger } = environment;
   for (const from of await recordedPolicies(environment)) {
-    const risks = policyRisks(table.rows(), { from, to: table.policy }, engines);
+    const risks = policyRisks(table.rows(), { from, to: table.policy }, engines, acceptsLoss);
     const withRecords: PolicyRisk[] = [];
     for (const risk of risks) if (await mayHaveRecords(environment, risk.topic)) withRecords.push(risk);
     refuseRisks(withRecords, START_HINT);

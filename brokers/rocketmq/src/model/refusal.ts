@@ -11,6 +11,7 @@ const BY_CODE: ReadonlyMap<string, Refusal> = new Map([
   ['PRIORITY_MISMATCH', 'MESSAGE_INVALID'],
   // producers would retry after FORBIDDEN or TOPIC_INVALID
   ['TOPIC_MIRRORED', 'MESSAGE_INVALID'],
+  ['TOPIC_PROTECTED', 'FORBIDDEN'],
   ['QUEUE_FULL', 'BUSY'],
   ['INVALID_ARGUMENT', 'BAD_REQUEST'],
   ['NOT_SUPPORTED', 'BAD_REQUEST'],

@@ -20,13 +20,18 @@ export const ERRORS: Explanations = {
       'The topic mirrors a topic of another cluster, so it is read-only, or its name is reserved for such a mirror.',
     todo: 'Write or create the topic at the source, or make the mirror writable with `robust-server mirror promote`.',
   },
+  TOPIC_PROTECTED: {
+    means:
+      'The topic has `protected: true`, and the request or the new rules would delete it or its records. Nothing was changed.',
+    todo: 'If that is intended, first run `robust-server topic alter TOPIC --protected false`, with no other change.',
+  },
   SHARD_UNKNOWN: {
     means: 'The topic has no shard with this number.',
     todo: 'Shards are numbered from 0 to the shard count minus one.',
   },
   RULES_RISK_DATA: {
     means:
-      'New rules or defaults would put an existing topic on a less durable engine, or delete its records because the rule that kept them no longer applies. A running node keeps the previous rules, and a single node that is starting exits.',
+      'New rules or defaults would put an existing topic on a less durable engine, or delete its records or end its protection because a rule no longer applies. A running node keeps the previous rules, and a single node that is starting exits.',
     todo: 'Correct the rules, or change the named topics first with `robust-server topic alter`. To apply the rules as they are, pass `--accept-data-loss` to `cluster rules --apply` in a cluster, or to `start` on a single node.',
   },
   CONFIRMATION_REQUIRED: {

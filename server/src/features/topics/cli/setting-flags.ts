@@ -40,6 +40,11 @@ export const SETTING_FLAGS: Readonly<Record<string, SettingFlag>> = {
   'segment-bytes': { value: 'SIZE', help: 'Size at which a segment is sealed', path: ['segment', 'bytes'] },
   'segment-time': { value: 'TIME', help: 'Age at which a segment is sealed', path: ['segment', 'ms'] },
   cleanup: { value: 'POLICY', help: 'delete, compact, or compact,delete', path: ['cleanup'] },
+  protected: {
+    value: 'BOOL',
+    help: 'true: refuse to delete the topic, and any request or change that deletes its records; false: allow them',
+    path: ['protected'],
+  },
   'archive-to': {
     value: 'INSTANCE',
     help: "Engine instance to archive old segments to; none moves them back to the topic's engine",
@@ -137,6 +142,10 @@ function settingFrom(flag: string, { value: kind, hint }: SettingFlag, text: str
     } catch {
       throw usage(command, `--${flag} must be JSON`, `Quote it for the shell: '{"replicas":5}'`);
     }
+  if (kind === 'BOOL') {
+    if (text === 'true' || text === 'false') return text === 'true';
+    throw usage(command, `--${flag} can't be ${JSON.stringify(text)}`, 'Use true or false');
+  }
   if (kind !== 'TIME' && kind !== 'SIZE' && kind !== 'N') return text;
   const unit = kind === 'TIME' ? 'ms' : 'bytes';
   const value = kind === 'N' ? (/^[0-9]+$/.test(text) ? Number(text) : undefined) : parseUnit(unit, text, flag);

@@ -1,7 +1,7 @@
 import type { Json } from '@robustmq/core/internal/config';
 import type { Call, Flag } from '../../../cli/command.ts';
 
-/** The `value` TIME, SIZE, N or JSON determines how the flag is parsed. Other values are text. */
+/** The `value` TIME, SIZE, N, BOOL or JSON determines how the flag is parsed. Other values are text. */
 export interface SettingFlag extends Flag {
   readonly path: readonly string[];
   /** Shown for a value that cannot be parsed. */
