@@ -8,11 +8,14 @@ import { Confirm } from './confirm.ts';
 import { card, hrefOf, note, prose, type View } from './layout.ts';
 
 const EFFECT = 'All messages of the topic are deleted, including archived ones.';
+const PROTECTED = 'This topic is protected. To delete it, first set "Protected from deletion" to false, and save.';
 const TABLE_KEPT = ' Its table is kept, and catches up first unless it is stopped or failing.';
 const TABLE_DROPPED = ' Its table is deleted too, with all its files.';
 
-export function DeleteTopic({ topic: { name, tables } }: { readonly topic: TopicJson & TopicTablesJson }): View {
+export function DeleteTopic({ topic }: { readonly topic: TopicJson & TopicTablesJson }): View {
+  const { name, tables, settings } = topic;
   const [dropsTable, setDropsTable] = useState(false);
+  if (settings.protected === true) return card('Delete this topic', note(PROTECTED));
   const run = async (): Promise<void> => {
     // the question names retried dead letters among the effects
     await call('DELETE', url(['topics', name], { dropTable: dropsTable ? 'true' : undefined, dropRetried: 'true' }));

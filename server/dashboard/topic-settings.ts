@@ -118,6 +118,7 @@ function Fields({ all, edits }: { readonly all: readonly Setting[]; readonly edi
   const engines = useContext(LiveContext).status?.engines.map(({ instance }) => instance) ?? [];
   const choices: Record<string, string[]> = {
     engine: engines,
+    protected: ['true', 'false'],
     'archive.to': ['none', ...engines],
     'table.to': ['none', ...useTableStores()],
   };

@@ -41,7 +41,7 @@ export function UsageTable({ topics, empty }: Pick<UsageJson, 'topics'> & { read
   return table(
     topics,
     {
-      Topic: ({ name }) => link(name, 'topics', name),
+      Topic: ({ name, isProtected }) => [link(name, 'topics', name), isProtected && ' (protected)'],
       '#Shards': ({ shardCount }) => count(shardCount),
       Engine: ({ engine }) => h(EngineName, { instance: engine }),
       Stored: ({ stored, tables = [] }) => [

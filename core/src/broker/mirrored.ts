@@ -26,6 +26,7 @@ export interface SourceSettings {
   readonly messageTtlMs?: number;
   readonly deadLetterTopic?: string;
   readonly maxDeliveries?: number;
+  readonly protected?: boolean;
   readonly annotations?: Readonly<Record<string, string>>;
 }
 

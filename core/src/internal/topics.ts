@@ -9,7 +9,7 @@ export { KeptSegments } from '../topics/kept-segments.ts';
 export { mirrorRefusal } from '../topics/mirrored/refusal.ts';
 export { followsLogStart } from '../topics/mirrored/settings.ts';
 export { skipProducerIds } from '../topics/producer-ids.ts';
-export { refuseIfProtected } from '../topics/protection.ts';
+export { protectionRefusal, refuseIfProtected } from '../topics/protection.ts';
 export { firstNewOffset, hasAllOf, originalOf, restoredEndsOf, startAfterRestore } from '../topics/restored-start.ts';
 export { isShardLimitError } from '../topics/shard-limit.ts';
 export { tableStoreError, unsharedDirectoryError } from '../topics/table-store.ts';

@@ -11,14 +11,16 @@ const PROTECTION_FORMAT = 2;
 
 type Engines = ReadonlyMap<string, EngineInfo>;
 
-/**
- * Call this before the first side effect of a request that deletes records.
- * @param consequence completes "topic NAME is protected, so"
- * @throws TOPIC_PROTECTED
- */
+/** Call this before the first side effect of a request that deletes records. @throws TOPIC_PROTECTED */
 export function refuseIfProtected(topic: Topic | undefined, consequence = 'it cannot be deleted'): void {
-  if (topic?.settings.protected !== true) return;
-  throw new StorageError('TOPIC_PROTECTED', `topic ${topic.name} is protected, so ${consequence}`, {
+  const refusal = protectionRefusal(topic, consequence);
+  if (refusal !== undefined) throw refusal;
+}
+
+/** @param consequence completes "topic NAME is protected, so" */
+export function protectionRefusal(topic: Topic | undefined, consequence: string): StorageError | undefined {
+  if (topic?.settings.protected !== true) return undefined;
+  return new StorageError('TOPIC_PROTECTED', `topic ${topic.name} is protected, so ${consequence}`, {
     hint: `Take the protection off first, in a change of its own: robust-server topic alter ${topic.name} --protected false`,
   });
 }

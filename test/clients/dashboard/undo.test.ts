@@ -30,6 +30,20 @@ test('a shorter retention asks first, and is not applied if the user declines', 
   expect((await (await api('topics/orders')).json()).settings.retention.ms).toBe(7 * 86_400_000);
 });
 
+test('a protected topic is marked, and offers no deletion until the protection is off', async () => {
+  const save = async (value) => {
+    await open('topics/orders/settings');
+    await field('Protected from deletion').selectOption(value);
+    await press('Save');
+  };
+  await save('true');
+  await expectText(/This topic is protected/, card('Delete this topic'));
+  await open('topics');
+  await expectText(/orders \(protected\)/);
+  await save('false');
+  await expectText(/All messages of the topic are deleted/, card('Delete this topic'));
+});
+
 test('a deletion says what goes, and the list of deleted topics brings it back', async () => {
   await open('topics/orders/settings');
   await press('Delete orders');

@@ -1,5 +1,6 @@
 import type { HttpResponse } from '@robustmq/core';
 import { DEFAULT_HOST } from '../topology/catalog.ts';
+import { refuseProtectedQueue } from '../topology/protection.ts';
 import { Accounts } from './accounts.ts';
 import { badRequest, type Call, createdOrNoContent, type Endpoint, endpoint, NO_CONTENT, ok } from './call.ts';
 import { nodeNameOf } from './connection-rows.ts';
@@ -39,6 +40,7 @@ export const vhostEndpoints: readonly Endpoint[] = [
       const { name } = call.host;
       if (call.topology.hostMetadata(name).isProtected) return refuseProtected(name);
       if (name === DEFAULT_HOST) throw badRequest('the vhost / cannot be deleted');
+      for (const queue of call.host.queues.values()) refuseProtectedQueue(call.managed.ctx.storage, queue, 'deleted');
       if (Accounts.areSupported(call)) await new Permissions(call).clearHost(name);
       await call.topology.deleteHost(name);
       call.changed(`delete the vhost ${name}`);

@@ -13,6 +13,7 @@ import { expiryOf } from './expiry.ts';
 import { failuresOf, type Item, type ReadyList } from './ready-list.ts';
 import { NEVER, type QueueRules } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
+import { topicOfQueue } from './topics.ts';
 import { type Outcome, UnackedDelivery } from './unacked-delivery.ts';
 
 /** Messages that all queues together handle in one event loop turn before they check their time budget. */
@@ -29,6 +30,8 @@ const EXPIRY_GRACE_MS = 1000;
 const DROP_TIMEOUT_MS = 250;
 /** Bounds how long a jump of the wall clock goes unnoticed. */
 const MAX_SLEEP_MS = 60_000;
+/** How often an expired queue checks whether its topic is still protected. */
+const PROTECTION_CHECK_MS = 5000;
 
 /** A node's access to a queue: either the local dispatcher or a relay to a remote one. */
 export interface QueueServer extends Pick<Queue, 'purge' | 'get' | 'consume'> {
@@ -204,6 +207,7 @@ export class QueueDispatcher {
         this.renew();
         this.#schedule();
         if (this.#consumers.size > 0 || !this.#spec.identity.autoDelete || isReplaced === true) return;
+        if (this.#isProtected()) return;
         this.#isBeingDeleted = true;
         await this.#deleteUnused();
         this.#isBeingDeleted = false;
@@ -362,7 +366,14 @@ export class QueueDispatcher {
   #msUntilQueueExpiry(): number {
     const { expiresMs } = this.#spec.rules;
     if (expiresMs === NEVER || this.#consumers.size > 0) return NEVER;
-    return this.#usedAt + expiresMs - this.#shared.clock.monotonic();
+    const left = this.#usedAt + expiresMs - this.#shared.clock.monotonic();
+    return left <= 0 && this.#isProtected() ? PROTECTION_CHECK_MS : left;
+  }
+
+  #isProtected(): boolean {
+    const { identity } = this.#spec;
+    const topic = identity.node === undefined ? this.#shared.storage.topic(topicOfQueue(identity)) : undefined;
+    return topic?.settings.protected === true;
   }
 
   #wakeIn(delayMs: number): void {

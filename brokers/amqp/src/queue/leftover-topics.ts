@@ -37,7 +37,7 @@ export class LeftoverTopics {
    */
   async deleteWithQueue(topic: Topic): Promise<Readonly<Record<string, string | null>> | undefined> {
     const { storage, clock, logger } = this.#ctx;
-    if (endOfTopic(storage, topic) === 'never') return { [LEFTOVER_ANNOTATION]: null };
+    if (this.#isKept(topic)) return { [LEFTOVER_ANNOTATION]: null };
     let written = '';
     const ask = async (): Promise<boolean> => {
       written = await this.#written(topic);
@@ -85,7 +85,7 @@ export class LeftoverTopics {
     const topic = this.#leftover(id);
     if (topic === undefined || storage.ownerOf(topic, 0).node !== node.id) return;
     const before = topic.annotations?.[LEFTOVER_ANNOTATION];
-    const isKept = endOfTopic(storage, topic) === 'never';
+    const isKept = this.#isKept(topic);
     const isNeeded = isKept || (await this.#isNeeded(topic));
     const written = await this.#written(topic);
     // a queue may be declared on the topic at any time
@@ -97,6 +97,10 @@ export class LeftoverTopics {
       const options: DeleteOptions = { ifUnchanged: true };
       await storage.deleteTopic(topic.name, options);
     } else if (before === '') await storage.alterTopic(topic.name, { annotations: { [LEFTOVER_ANNOTATION]: written } });
+  }
+
+  #isKept(topic: Topic): boolean {
+    return topic.settings.protected === true || endOfTopic(this.#ctx.storage, topic) === 'never';
   }
 
   #leftover(id: string): Topic | undefined {

@@ -4,7 +4,8 @@ import { holdsEarlyDeadLetters, Queues } from '@robustmq/broker-common/internal/
 import { retryUntil } from '@robustmq/broker-common/internal/runtime';
 import { CREATED_FOR_ANNOTATION, FOLLOWS_ANNOTATION, isReservedTopic } from '@robustmq/broker-common/internal/topics';
 import { type BrokerContext, isStorageError, type QueueSource } from '@robustmq/core';
-import { openShare } from '@robustmq/core/internal/runtime';
+import { messageWithHint, openShare } from '@robustmq/core/internal/runtime';
+import { AmqpError } from '../errors.ts';
 import type { QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore, StoredQueue, TopologyCallbacks } from '../model/stored-queue.ts';
 import { UnappliedLog } from '../model/unapplied-log.ts';
@@ -136,9 +137,12 @@ class Store implements QueueStore {
     if (identity.node !== undefined) return;
     const create = (): Promise<void> => this.#withRetries(() => createTopic(this.#shared, this.#specOf(identity)));
     // the topic that an earlier queue has left may be deleted just now
-    await create().catch((error: unknown) =>
-      isStorageError(error, 'TOPIC_UNKNOWN') ? create() : Promise.reject(error),
-    );
+    await create().catch((error: unknown) => {
+      if (isStorageError(error, 'TOPIC_UNKNOWN')) return create();
+      throw isStorageError(error, 'TOPIC_PROTECTED')
+        ? new AmqpError('PRECONDITION_FAILED', messageWithHint(error))
+        : error;
+    });
   }
 
   open(identity: QueueIdentity): StoredQueue {

@@ -221,10 +221,12 @@ async function removeClaim(
   more?: Annotations,
 ): Promise<void> {
   const creator = topic.annotations?.[CREATED_FOR_ANNOTATION];
+  // a protected topic keeps the retention and the engine that the queue gave it
+  const isProtected = topic.settings.protected === true;
   const annotations = {
     ...more,
     ...([undefined, SHARED_TOPIC].includes(creator) && { [LARGE_MESSAGES_ANNOTATION]: null }),
-    ...(creator === undefined && { [DURABLE_ANNOTATION]: null }),
+    ...(creator === undefined && !isProtected && { [DURABLE_ANNOTATION]: null }),
     [GUARDED_ANNOTATION]: null,
     [MAX_PRIORITY_ANNOTATION]: null,
     [SUSPENSION_ANNOTATION]: null,
@@ -232,7 +234,10 @@ async function removeClaim(
     [FOLLOWS_ANNOTATION]: null,
     [LEAVES_QUEUE_ANNOTATION]: null,
   };
-  const changes = { retention, annotations: { ...holdAnnotations(undefined), ...annotations } };
+  const changes = {
+    ...(!isProtected && { retention }),
+    annotations: { ...holdAnnotations(undefined), ...annotations },
+  };
   // another protocol's topic returns to the engine of its rule
   await storage.alterTopic(topic.name, changes, { allowWeakerDurability: true });
 }

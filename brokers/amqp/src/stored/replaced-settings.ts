@@ -36,7 +36,7 @@ export function retentionToRestore(topic: Topic, queueId: string, needed: Limits
 /** Removes the overrides that kept all records from a topic that a queue has created. */
 export function resetsOf({ settings, origins }: Topic): TopicOverrides | undefined {
   const { retention, messageTtlMs, cleanup } = settings;
-  if (origins['retention.ms'] !== 'topic' || retention.ms >= 0) return undefined;
+  if (origins['retention.ms'] !== 'topic' || retention.ms >= 0 || settings.protected === true) return undefined;
   return {
     retention: { ms: null, ...(retention.bytes < 0 && { bytes: null }) },
     ...(messageTtlMs === -1 && { messageTtlMs: null }),

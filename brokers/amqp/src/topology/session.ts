@@ -39,6 +39,7 @@ import { DirectReplies } from './direct-replies.ts';
 import { bindingKeyOf, digestOf, isInMemory } from './entries.ts';
 import { textOf } from './fields.ts';
 import { applyPolicies, typeOf } from './policies/applied.ts';
+import { refuseProtectedQueue } from './protection.ts';
 import { Publishing } from './publishing.ts';
 import { defaultExchangeError, describeResource, inUse, notFound, queueLockedError, reservedName } from './refusals.ts';
 import { isReplyQueue, REPLY_TO } from './reply-names.ts';
@@ -213,6 +214,7 @@ export class Session implements HostSession {
     if (known === undefined || !this.#exclusiveQueues.has(known.id)) this.#client.allow('delete', 'queue', name);
     if (known === undefined) return 0;
     this.#checkOwner(known);
+    refuseProtectedQueue(this.#client.ctx.storage, known, 'deleted');
     const counts = await known.queue.counts({ flush: only.ifEmpty }).catch((error: unknown) => {
       // a queue that cannot be served can still be deleted
       if (only.ifUnused || only.ifEmpty) throw error;
@@ -227,8 +229,13 @@ export class Session implements HostSession {
   }
 
   async purgeQueue(given: string): Promise<number> {
-    const purged = await (await this.queue(given, 'read')).purge();
-    await this.#client.changed('alter', 'queue', stripLineBreaks(given), ` purged of ${purged} messages`);
+    const queue = await this.queue(given, 'read');
+    const { ctx, topology, vhost } = this.#client;
+    const name = stripLineBreaks(given);
+    const known = topology.catalog.host(vhost)?.queues.get(name);
+    if (known !== undefined) refuseProtectedQueue(ctx.storage, known, 'purged');
+    const purged = await queue.purge();
+    await this.#client.changed('alter', 'queue', name, ` purged of ${purged} messages`);
     return purged;
   }
 

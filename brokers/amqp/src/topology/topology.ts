@@ -37,6 +37,7 @@ import { NameLocks } from './name-locks.ts';
 import { Peers } from './peers.ts';
 import { TtlHistories } from './policies/ttl-histories.ts';
 import { PolicyUpdates } from './policies/updates.ts';
+import { checkProtectedLimits } from './protection.ts';
 import { inUse, vhostDeletedError } from './refusals.ts';
 import type { AddMqtt } from './routed.ts';
 import { type Change, HEAD_KEY, MAX_DELETES_PER_COMMIT, TopologyRows } from './rows.ts';
@@ -483,7 +484,14 @@ export class Topology {
     // two concurrent changes could alter a TTL that neither alters alone
     await this.#locks.hold(keyOf('vhost', policy.vhost), async () => {
       await this.catchUp();
-      await this.#ttlHistories.endPeriods(policy, next);
+      const host = this.catalog.host(policy.vhost);
+      if (host !== undefined) {
+        const set = policy.isOperator ? 'operatorPolicies' : 'policies';
+        const after = { ...host, [set]: host[set].with(policy.name, next) };
+        const { clock, storage } = this.#ctx;
+        await new Pace(clock).map([...host.queues.values()], (queue) => checkProtectedLimits(storage, queue, after));
+        await this.#ttlHistories.endPeriods(host, after);
+      }
       await commit();
     });
     await Promise.all([this.#policyUpdates.finished(), this.#peers?.callAll('applied', null)]);

@@ -23,7 +23,10 @@ async function open(offsets) {
     async destroy() {},
     async releaseAbandoned() {},
   };
-  const storage = { topic: (name) => (name === 'q' ? {} : undefined), shards: () => [{ index: 0, offsets }] };
+  const storage = {
+    topic: (name) => (name === 'q' ? { settings: {} } : undefined),
+    shards: () => [{ index: 0, offsets }],
+  };
   const world = { clock: systemClock, random: systemRandom, logger: silentLogger, metrics: noopMetrics };
   const topology = new Topology(
     { ...brokerContextDefaults(), ...world, config: {}, node: { id: 1 }, storage },

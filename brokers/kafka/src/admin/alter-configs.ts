@@ -7,8 +7,8 @@ import { TOPIC_CONFIGS } from './topic-config-table.ts';
 import type { ConfigChange } from './topic-configs.ts';
 
 /**
- * The legacy, non-incremental API: every config that the request omits is reset to its default. The engine is the
- * exception, so that clients unaware of that config do not move a topic.
+ * The legacy, non-incremental API: every config that the request omits is reset to its default. The engine and the
+ * protection are exceptions, so that clients unaware of those configs neither move a topic nor expose it.
  */
 export const alterConfigs: Api = defineApi(alterConfigsSchema, ({ resources, validateOnly }, context) =>
   alterResources(
@@ -25,7 +25,7 @@ function replacementChanges(
   const empty = configs.find(({ value }) => value === null);
   if (empty !== undefined) return failure('INVALID_REQUEST', `${empty.name} has no value`);
   if (topic === undefined) return configs;
-  const named = new Set(configs.map(({ name }) => name)).add('robustmq.engine');
+  const named = new Set(configs.map(({ name }) => name)).add('robustmq.engine').add('robustmq.protected');
   const others = TOPIC_CONFIGS.filter(({ name }) => !named.has(name));
   return [...others.map(({ name }) => ({ name, value: null })), ...configs];
 }

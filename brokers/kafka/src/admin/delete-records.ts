@@ -1,4 +1,5 @@
 import type { Topic } from '@robustmq/core';
+import { refuseIfProtected } from '@robustmq/core/internal/topics';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { byName, byPartition, isFailure, shardFor, topicFor } from '../api/partition.ts';
@@ -46,6 +47,7 @@ async function trim(
   if (topic.settings.cleanup === 'compact') return failure('POLICY_VIOLATION', `${topic.name} is compacted`);
   if (offset < HIGH_WATERMARK) return failure('OFFSET_OUT_OF_RANGE', `${offset} is not a valid offset`);
   try {
+    refuseIfProtected(topic, 'its records cannot be deleted');
     const lowWatermark = await shard.trim(offset === HIGH_WATERMARK ? (await shard.offsets()).committed : offset);
     reportChange(context, 'delete', { type: 'topic', name: topic.name }, 'DeleteRecords', {
       partition: index,

@@ -23,7 +23,7 @@ export const UNCOPIED_STATE = 'robustmq.uncopied-state';
 export const STATE_PREFIX = 'robustmq.state-in.';
 
 /** The settings that a standby takes over. `maxMessageBytes` is always told, so it shows that a source tells them. */
-export const STANDBY_SETTINGS: ReadonlyMap<string, 'string' | 'number'> = new Map([
+export const STANDBY_SETTINGS: ReadonlyMap<string, 'string' | 'number' | 'boolean'> = new Map([
   ['maxMessageBytes', 'number'],
   ['valueSchema', 'string'],
   ['keySchema', 'string'],
@@ -31,6 +31,7 @@ export const STANDBY_SETTINGS: ReadonlyMap<string, 'string' | 'number'> = new Ma
   ['messageTtlMs', 'number'],
   ['deadLetterTopic', 'string'],
   ['maxDeliveries', 'number'],
+  ['protected', 'boolean'],
   ['minDirtyRatio', 'number'],
   ['segment.bytes', 'number'],
   ['segment.ms', 'number'],

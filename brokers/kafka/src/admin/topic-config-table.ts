@@ -223,6 +223,17 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
       get: (settings) => settings.messageTtlMs ?? -1,
     },
   ),
+  {
+    name: 'robustmq.protected',
+    type: 'boolean',
+    about: 'Refuse to delete the topic, and any request or change that deletes its records',
+    behavior: {
+      path: 'protected',
+      parse: (value) => (/^(true|false)$/i.test(value) ? { protected: /^t/i.test(value) } : 'expected true or false'),
+      reset: { protected: null },
+      show: (settings) => String(settings.protected === true),
+    },
+  },
   integerSetting('segment.bytes', 'int', 1, 'Size at which a segment is sealed', {
     broker: 'log.segment.bytes',
     path: 'segment.bytes',

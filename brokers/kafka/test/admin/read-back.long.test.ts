@@ -164,6 +164,7 @@ it('every topic config is read back as it was set, and no other appears', async 
     'cleanup.policy': 'delete,compact',
     'compression.type': 'zstd',
     'robustmq.engine': 'bucket',
+    'robustmq.protected': 'false',
     'compression.gzip.level': '5',
     'compression.lz4.level': '5',
     'compression.zstd.level': '5',

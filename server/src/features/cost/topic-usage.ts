@@ -19,6 +19,7 @@ export interface TopicUsageJson {
   readonly name: string;
   readonly shardCount: number;
   readonly engine: string;
+  readonly isProtected?: true;
   /** The instances that hold data: the topic's engine, its archive tiers in order, then instances it no longer uses. */
   readonly stored: readonly TierUsageJson[];
   /** The cost of storing these bytes and those of topic extensions. Instances without a price add nothing. */
@@ -66,6 +67,7 @@ function usageOf(
   return {
     name: topic.name,
     shardCount: topic.shards,
+    ...(topic.settings.protected === true && { isProtected: true }),
     engine,
     stored,
     ...Object.fromEntries(copies.filter(([, costs]) => costs.length > 0)),

@@ -2,6 +2,7 @@ import { type DeadLetter, type DeadLetters, Queues } from '@robustmq/broker-comm
 import { hasSchema, Schemas } from '@robustmq/broker-common/internal/schemas';
 import { RobustError } from '@robustmq/core';
 import { isHeldTopic } from '@robustmq/core/internal/broker';
+import { refuseIfProtected } from '@robustmq/core/internal/topics';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { reportChange } from '../../admin/audit-changes.ts';
@@ -141,7 +142,11 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
       body: DROP,
       responses: { 200: 'the processed and the unknown ids', 404: 'error' },
     }),
-    (request) => applyToDeadLetters(context, request, (letters, letter) => letters.drop(letter)),
+    (request) => {
+      const topic = context.storage().topic(guardOfLetters(request.params.name));
+      refuseIfProtected(topic, 'its dead letters cannot be dropped');
+      return applyToDeadLetters(context, request, (letters, letter) => letters.drop(letter));
+    },
   );
 }
 

@@ -1,7 +1,9 @@
 /** Queues of every kind in the whole cluster: their figures, their first messages, and purging. */
+
 import { newQueueCounters, Queues, unknownQueue } from '@robustmq/broker-common/internal/queue';
 import { type QueueKey, type Resource, RobustError, StorageError } from '@robustmq/core';
 import { Pace } from '@robustmq/core/internal/runtime';
+import { refuseIfProtected } from '@robustmq/core/internal/topics';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
@@ -165,6 +167,7 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
     async (request): Promise<{ purged: number; effects: EffectsJson }> => {
       const row = await find(request, request.body, false);
       allowAction(request, row, 'purge');
+      for (const name of row.topics) refuseIfProtected(context.storage().topic(name), 'its queues cannot be purged');
       const effects = await purgeEffects(context, row, await retriedIn(context, row));
       if (request.body.validateOnly) return { purged: row.ready, effects };
       const topic = context.storage().topic(row.topics[0] ?? '');

@@ -1,5 +1,6 @@
 import { settlesWithin, sleep } from '@robustmq/core/internal/runtime';
 import { tableSettingsOf } from '@robustmq/core/internal/settings';
+import { refuseIfProtected } from '@robustmq/core/internal/topics';
 import type { TableDescription } from '@robustmq/tables';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { mayDo } from '../../admin/allow.ts';
@@ -91,7 +92,8 @@ export function tableRoutes(app: FastifyInstance, context: AdminContext): void {
     }),
     async (request, reply): Promise<DroppedTableJson> => {
       const table = findTable(request, context, 'delete', request.params.name);
-      const { id, name, state } = table;
+      const { id, name, state, topicId } = table;
+      refuseIfProtected(context.storage().topicById(topicId), 'its table cannot be dropped');
       const rowsNotInLog = await countRowsNotInLog(context, table);
       await tablesOf(context)?.drop(id);
       reply.code(202);

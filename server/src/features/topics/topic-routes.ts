@@ -12,6 +12,7 @@ import {
 } from '@robustmq/core';
 import { getTopicHold, readerHoldsOn, topicOverrides } from '@robustmq/core/internal/settings';
 import type { DescribedSegment } from '@robustmq/core/internal/shard';
+import { refuseIfProtected } from '@robustmq/core/internal/topics';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
@@ -213,10 +214,17 @@ function deleteRoute(app: FastifyInstance, { storage, topicExtensions }: AdminCo
       summary: 'Deletes a topic',
       query: Object.assign({}, ...topicExtensions.map(({ deleteQuery }) => deleteQuery)),
       authorize: (request) => allow(request, 'delete', request.params.name),
-      responses: { 200: 'deleted; its copies that are kept or being dropped', 204: 'deleted', 404: 'error' },
+      responses: {
+        200: 'deleted; its copies that are kept or being dropped',
+        204: 'deleted',
+        404: 'error',
+        409: 'error',
+      },
     }),
     async (request, reply) => {
       const { name } = request.params;
+      // before any extension asks for a confirmation or erases something
+      refuseIfProtected(storage().topic(name));
       let remove: DeleteTopic = async (options) => void (await storage().deleteTopic(name, options));
       for (const { delete: wrap } of topicExtensions) {
         const next = remove;

@@ -3,6 +3,7 @@ import { RobustError, type TopicOverrides } from '@robustmq/core';
 import { hasRole } from '@robustmq/core/internal/broker';
 import { topicOverrides } from '@robustmq/core/internal/settings';
 import type { TopicRestore, TopicRestores } from '@robustmq/core/internal/snapshot';
+import { refuseIfProtected } from '@robustmq/core/internal/topics';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
@@ -121,6 +122,7 @@ function previewRoutes(app: FastifyInstance, context: AdminContext): void {
       const topic = findTopic(context, name);
       const options = { validateOnly: true, allowWeakerDurability: true };
       const after = settings && (await storage.alterTopic(name, withSharing(storage, name, settings), options));
+      if (after === undefined) refuseIfProtected(topic);
       if (after === undefined && topic.internal) throw new RobustError('TOPIC_INVALID', `${name} is an internal topic`);
       const effects = await (after
         ? changeEffects(context, topic, after, erase)

@@ -1,8 +1,8 @@
 import type { BrokerContext } from '@robustmq/core';
 import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import { type TtlPeriod, withPeriod } from '../../model/ttl-history.ts';
-import type { Catalog, KnownQueue } from '../catalog.ts';
-import { type PolicyEntry, type PolicyName, ttlHistoryKeyOf } from '../entries.ts';
+import type { Catalog, KnownHost, KnownQueue } from '../catalog.ts';
+import { ttlHistoryKeyOf } from '../entries.ts';
 import { integerOf } from '../fields.ts';
 import { MAX_DELETES_PER_COMMIT, type TopologyRows } from '../rows.ts';
 import { applyPolicies, type HostPolicies } from './applied.ts';
@@ -28,16 +28,12 @@ export class TtlHistories {
   }
 
   /**
-   * Call this before `policy` is replaced by `next`, or deleted. It ends the current period of each queue whose TTL
-   * would change. What it stores is also true if the policy is then left unchanged.
+   * Call this before the host's policies become `after`. It ends the current period of each queue whose TTL
+   * would change. What it stores is also true if the policies are then left unchanged.
    * @throws META_UNAVAILABLE
    */
-  async endPeriods(policy: PolicyName, next: PolicyEntry | undefined): Promise<void> {
+  async endPeriods(host: KnownHost, after: HostPolicies): Promise<void> {
     const { clock, storage } = this.#ctx;
-    const host = this.#catalog.host(policy.vhost);
-    if (host === undefined) return;
-    const set = policy.isOperator ? 'operatorPolicies' : 'policies';
-    const after = { ...host, [set]: host[set].with(policy.name, next) };
     const ending: ({ readonly queue: KnownQueue; readonly starts: number[] } & Omit<TtlPeriod, 'endedAt'>)[] = [];
     const reads: Promise<unknown>[] = [];
     await new Pace(clock).map([...host.queues.values()], (queue) => {

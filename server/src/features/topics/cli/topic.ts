@@ -35,15 +35,17 @@ const topicLs: Command = {
   async run(call) {
     const query = call.flags.has('internal') ? '?internal' : '';
     const { topics } = await new AdminClient(call).json<{ topics: TopicJson[] }>('GET', `${TOPICS}${query}`);
+    const anyProtected = topics.some(({ settings }) => settings.protected === true);
     const rows = topics.map(({ name, shardCount, settings, origins }) => [
       name,
       shardCount,
       settings.engine,
       origins.engine ?? '',
+      ...(anyProtected ? [settings.protected === true ? 'yes' : 'no'] : []),
     ]);
     return printResult(call, topics, () =>
       rows.length > 0
-        ? table(['TOPIC', 'SHARDS', 'ENGINE', 'FROM'], rows)
+        ? table(['TOPIC', 'SHARDS', 'ENGINE', 'FROM', ...(anyProtected ? ['PROTECTED'] : [])], rows)
         : 'No topics yet. A topic is created on first use, or with: robust-server topic create NAME\n',
     );
   },
