@@ -50,6 +50,7 @@ export class LeftoverTopics {
       await storage.deleteTopic(topic.name);
       return undefined;
     } catch (err) {
+      if (isStorageError(err, 'TOPIC_PROTECTED')) return { [LEFTOVER_ANNOTATION]: null };
       if (!isStorageError(err, 'BACKPRESSURE')) throw err;
       const about = { err, topic: topic.name };
       logger.warn(about, 'the topic of a deleted AMQP queue is kept, because its table cannot catch up');

@@ -127,6 +127,22 @@ describe('an AMQP queue', () => {
       expect(await drainQueue(channel, 'orders')).toEqual(['a', 'b']);
     }));
 
+  test('that is deleted while its topic becomes protected leaves that topic with its retention', () =>
+    withNode({ sets: SETS }, async (node) => {
+      const channel = await channelOn(node);
+      await channel.assertQueue('orders', { arguments: { 'x-queue-type': 'stream', 'x-max-age': '30D' } });
+      await send(channel, '', 'orders', 'a');
+      const { storage } = node;
+      const deleteTopic = storage.deleteTopic.bind(storage);
+      vi.spyOn(storage, 'deleteTopic').mockImplementationOnce(async (name) => {
+        await storage.alterTopic(name, { protected: true });
+        await deleteTopic(name);
+      });
+      await channel.deleteQueue('orders');
+      expect(storage.topic('orders').settings.retention.ms).toBe(30 * 86_400_000);
+      await eventually(() => storage.topic('orders').annotations['amqp.leftover']).toBeUndefined();
+    }));
+
   test('is not deleted with its last consumer', () =>
     withNode({ sets: SETS }, async (node) => {
       const channel = await protectedQueue(node, { autoDelete: true });
