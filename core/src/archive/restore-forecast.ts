@@ -216,7 +216,7 @@ async function dryRun({ engines, clock, random }: ForecastOptions, tiers: Tier[]
       otherTiers,
       clock,
       random,
-      engines: new Set(engines.keys()),
+      engines,
       defaultEngine: first.instance,
       skipsScan: ({ id, linked }) => !linked || skipped.has(id),
       missing: (ranges) => {

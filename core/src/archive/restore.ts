@@ -6,6 +6,7 @@
  */
 
 import { liveKey } from '../chain/chain.ts';
+import type { EngineInfo } from '../engine/instance.ts';
 import type { ArchiveReader } from '../engine.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta, MetaMutation } from '../meta/port.ts';
@@ -20,8 +21,7 @@ import { type ChangedSetting, changedSettings } from '../settings/changed-settin
 import { getTopicHold } from '../settings/hold.ts';
 import type { TopicPolicy } from '../settings/policy.ts';
 import { mergeOverrides, resolveSettings } from '../settings/settings.ts';
-import { NO_TABLE, TABLE_DIRECTORY } from '../settings/tables/settings.ts';
-import { usableColderTiers } from '../settings/tiers.ts';
+import { usableSettings } from '../settings/usable-settings.ts';
 import { NO_ARCHIVE, type TopicSettings } from '../topic.ts';
 import { restoreAnnotations, restoreTimeAnnotation } from '../topics/restored-start.ts';
 import { type TopicRow, topicCodec, topicKey } from '../topics/table.ts';
@@ -49,8 +49,8 @@ export interface RestoreOptions {
   readonly instance: string;
   /** The other tiers of the archive's topics, each with its own store and manifest. */
   readonly otherTiers?: readonly Pick<RestoreOptions, 'reader' | 'manifest' | 'instance'>[];
-  /** The names of all instances of the new cluster. */
-  readonly engines: ReadonlySet<string>;
+  /** All instances of the new cluster. */
+  readonly engines: ReadonlyMap<string, EngineInfo>;
   /** The instance for topics whose original instance is not in `engines`. */
   readonly defaultEngine: string;
   /**
@@ -364,19 +364,16 @@ function settingsFor({ id, settings }: ArchivedTopic, newest: string, options: R
   // archived data stays in a store with manifests until the setting is changed
   const needsNoArchive = settings.archive.to === NO_ARCHIVE && stores.some(({ instance }) => instance === engine);
   const to = renamed(settings.archive.to) ?? (needsNoArchive ? undefined : archives[0]) ?? NO_ARCHIVE;
-  const colder = settings.archive.tiers?.map((tier) => ({ ...tier, to: renamed(tier.to) ?? tier.to }));
-  const tiers =
-    colder &&
-    usableColderTiers({ engine, archive: { ...settings.archive, to, tiers: colder } }, (name) => engines.has(name));
-  // a table whose store is not configured is turned off, because retention would wait for it forever
-  const store = settings.table?.to ?? TABLE_DIRECTORY;
-  return {
+  const tiers = settings.archive.tiers?.map((tier) => ({ ...tier, to: renamed(tier.to) ?? tier.to }));
+  const store = settings.table?.to && renamed(settings.table.to);
+  const wanted = {
     ...settings,
-    ...(store !== TABLE_DIRECTORY && { table: { ...settings.table, to: renamed(store) ?? NO_TABLE } }),
+    ...(store && { table: { ...settings.table, to: store } }),
     engine,
     engineSettings: known === undefined ? {} : settings.engineSettings,
-    archive: { ...settings.archive, to: to === engine ? NO_ARCHIVE : to, ...(tiers && { tiers }) },
+    archive: { ...settings.archive, to, ...(tiers && { tiers }) },
   };
+  return usableSettings(wanted, engines);
 }
 
 export function reportOf({

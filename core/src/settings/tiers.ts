@@ -48,23 +48,6 @@ export function instancesOf(settings: Pick<TopicSettings, 'engine' | 'archive'>)
   return [settings.engine, ...archiveTiers(settings).map(({ to }) => to)];
 }
 
-/**
- * Filters the colder tiers of a restored topic down to a valid list: each instance is available and used once, and ages
- * increase.
- */
-export function usableColderTiers(
-  { engine, archive }: Pick<TopicSettings, 'engine' | 'archive'>,
-  isAvailable: (instance: string) => boolean,
-): ArchiveTier[] {
-  const usable: ArchiveTier[] = [];
-  for (const tier of archive.tiers ?? []) {
-    const isUsed = [engine, archive.to, ...usable.map(({ to }) => to)].includes(tier.to);
-    if (isAvailable(tier.to) && !isUsed && tier.after > (usable.at(-1)?.after ?? archive.within ?? archive.after))
-      usable.push(tier);
-  }
-  return usable;
-}
-
 /** The largest batch that a topic's engine and all its tiers accept. */
 export function maxBatchBytesOf(
   settings: TopicSettings,

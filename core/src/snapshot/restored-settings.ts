@@ -6,9 +6,9 @@ import { internalEngine, isInternal } from '../settings/internal.ts';
 import type { TopicPolicy } from '../settings/policy.ts';
 import { withRetentionOrigin } from '../settings/retention-origin.ts';
 import { mergeOverrides, resolveSettings } from '../settings/settings.ts';
-import { NO_TABLE, TABLE_DIRECTORY, tableSettingsOf } from '../settings/tables/settings.ts';
-import { usableColderTiers } from '../settings/tiers.ts';
-import { NO_ARCHIVE, type TopicOverrides, type TopicSettings } from '../topic.ts';
+import { tableSettingsOf } from '../settings/tables/settings.ts';
+import { usableSettings } from '../settings/usable-settings.ts';
+import type { TopicOverrides } from '../topic.ts';
 import { topicOf } from '../topics/table.ts';
 import type { SavedTopic } from './format.ts';
 
@@ -24,18 +24,15 @@ export function restoredOverrides(topic: SavedTopic, policy: TopicPolicy, engine
   const resolved = topicOf({ ...topic, shards: settings.shards }, policy).settings;
   const { shards: _, table: _table, ...changed } = differences(settings, resolved);
   const own = settings.retention.ms === resolved.retention.ms ? topic.overrides : withRetentionOrigin(topic.overrides);
-  let overrides = mergeOverrides(own, { ...changed, ...tableChanges(settings, resolved, engines) });
+  const table = tableSettingsOf(settings);
+  if (table && !isDeepStrictEqual(table, tableSettingsOf(resolved))) changed.table = { ...settings.table, ...table };
+  let overrides = mergeOverrides(own, changed);
   if (!engines.has(settings.engine)) {
     const engine = isInternal(name) ? internalEngine(engines, policy.defaults.engine) : null;
     overrides = mergeOverrides(overrides, { engine, engineSettings: engine === null ? null : {} });
   }
-  const { engine, archive, maxMessageBytes } = resolveSettings(name, overrides, policy).settings;
-  if (archive.to !== NO_ARCHIVE && (archive.to === engine || !engines.has(archive.to)))
-    overrides = mergeOverrides(overrides, { archive: { to: NO_ARCHIVE } });
-  const tiers = usableColderTiers({ engine, archive }, (instance) => engines.has(instance));
-  if (tiers.length < (archive.tiers ?? []).length) overrides = mergeOverrides(overrides, { archive: { tiers } });
-  const maxBatchBytes = engines.get(engine)?.capabilities.maxBatchBytes ?? maxMessageBytes;
-  return maxMessageBytes > maxBatchBytes ? mergeOverrides(overrides, { maxMessageBytes: maxBatchBytes }) : overrides;
+  const wanted = resolveSettings(name, overrides, policy).settings;
+  return mergeOverrides(overrides, differences(usableSettings(wanted, engines), wanted));
 }
 
 /**
@@ -44,15 +41,6 @@ export function restoredOverrides(topic: SavedTopic, policy: TopicPolicy, engine
  */
 export function durableEngine(name: string, engines: Engines, isCluster = false): string {
   return engines.get(name)?.capabilities.durability === 'none' ? internalEngine(engines, name, isCluster) : name;
-}
-
-/** A table whose store is not configured is turned off, because retention would wait for it forever. */
-function tableChanges(saved: TopicSettings, resolved: TopicSettings, engines: Engines): TopicOverrides {
-  const table = tableSettingsOf(saved);
-  if (table === undefined) return {};
-  if (table.to !== TABLE_DIRECTORY && engines.get(table.to)?.definition.tableLocation === undefined)
-    return { table: { ...saved.table, to: NO_TABLE } };
-  return isDeepStrictEqual(table, tableSettingsOf(resolved)) ? {} : { table };
 }
 
 function differences(was: object, now: object): Record<string, unknown> {

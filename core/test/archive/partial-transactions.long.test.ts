@@ -5,7 +5,7 @@ import { afterEach, expect, it } from 'vitest';
 import { linkParticipants } from '../../src/archive/links.ts';
 import { encodeEnd } from '../../src/batch/transactions/control-batch.ts';
 import { consume } from '../storage/consume.ts';
-import { ShelfWorld } from './shelf-world.ts';
+import { SHELF_ENGINES, ShelfWorld } from './shelf-world.ts';
 
 let world: ShelfWorld;
 afterEach(() => world?.remove());
@@ -75,7 +75,7 @@ async function archiveAll() {
 /** @returns the keys that a Kafka consumer reads afterwards, and the reported offsets by shard */
 async function restore(manifest, names, damaged = []) {
   await world.loseAllButArchive();
-  const options = { clock: systemClock, random: systemRandom, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
+  const options = { clock: systemClock, random: systemRandom, engines: SHELF_ENGINES, defaultEngine: 'hot' };
   const archive = await world.archive();
   const openReader = (place) =>
     damaged.includes(place) ? Promise.reject(new StorageError('CORRUPT', 'damaged')) : archive.openReader(place);

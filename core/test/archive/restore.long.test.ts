@@ -12,8 +12,9 @@ import { isRetentionWritten } from '@robustmq/core/internal/settings';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { Finding } from '../../src/archive/verify.ts';
+import { valueAt } from '../../src/settings/settings.ts';
 import { batch, DEFAULTS } from '../storage/harness.ts';
-import { ShelfWorld } from './shelf-world.ts';
+import { SHELF_ENGINES, ShelfWorld } from './shelf-world.ts';
 
 const WEEK = 7 * 86_400_000;
 
@@ -34,7 +35,7 @@ async function restore(
   stray: (object: OrphanObject) => void = () => {},
 ): Promise<RestoreReport> {
   const reader = { ...(await world.archive()), ...readerOverrides };
-  const options = { clock: systemClock, random: systemRandom, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
+  const options = { clock: systemClock, random: systemRandom, engines: SHELF_ENGINES, defaultEngine: 'hot' };
   return restoreArchive({ ...options, meta, reader, stray, manifest: await world.manifest(), instance: 'cold' });
 }
 
@@ -90,7 +91,7 @@ describe('A restore', () => {
     const ms = days * 86_400_000;
     manifest.topics[0].settings.retention.ms = ms;
     delete manifest.topics[0].annotations;
-    const target = { meta: world.meta, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
+    const target = { meta: world.meta, engines: SHELF_ENGINES, defaultEngine: 'hot' };
     const source = { reader: await world.archive(), manifest, instance: 'cold' };
     await restoreArchive({ ...target, ...source, clock: systemClock, random: systemRandom });
     await world.start();
@@ -105,7 +106,7 @@ describe('A restore', () => {
     const [topic] = manifest.topics;
     topic.settings.retention.ms = 7 * 86_400_000;
     for (const segment of topic.shards[0].segments) segment.appendMaxTs -= 9 * 86_400_000;
-    const target = { meta: world.meta, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
+    const target = { meta: world.meta, engines: SHELF_ENGINES, defaultEngine: 'hot' };
     const source = { reader: await world.archive(), manifest, instance: 'cold' };
     await restoreArchive({ ...target, ...source, clock: systemClock, random: systemRandom });
     await world.start();
@@ -124,11 +125,29 @@ describe('A restore', () => {
     const manifest = await world.manifest();
     manifest.topics[0].settings.engine = engine;
     const policy = { rules: [], defaults: { ...DEFAULTS, engine: 'hot' }, autoCreate: true };
-    const target = { meta: world.meta, policy, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
+    const target = { meta: world.meta, policy, engines: SHELF_ENGINES, defaultEngine: 'hot' };
     const source = { reader: await world.archive(), manifest, instance: 'cold' };
     await restoreArchive({ ...target, ...source, clock: systemClock, random: systemRandom });
     await world.start();
     expect(world.node.storage.topic('t')).toMatchObject({ settings: { engine: 'hot' }, origins: { engine: origin } });
+  });
+
+  it.each([
+    ['maxMessageBytes', { maxMessageBytes: 2 ** 30 }, 2 ** 30, SHELF_ENGINES.get('cold').capabilities.maxBatchBytes],
+    ['table.to', { table: { to: 'hot' } }, 'hot', 'none'],
+  ])('changes and reports a value of %s that the instances do not support', async (setting, archived, was, now) => {
+    await openArchivedWorld();
+    await world.loseAllButArchive();
+    const manifest = await world.manifest();
+    Object.assign(manifest.topics[0].settings, archived);
+    const target = { meta: world.meta, engines: SHELF_ENGINES, defaultEngine: 'hot' };
+    const source = { reader: await world.archive(), manifest, instance: 'cold' };
+    const { topics } = await restoreArchive({ ...target, ...source, clock: systemClock, random: systemRandom });
+    await world.start();
+    // a change validates all settings, and the table's store if it names the table
+    const { settings } = await world.node.storage.alterTopic('t', { table: { every: 60_000 } });
+    expect(valueAt(settings, setting)).toBe(now);
+    expect(topics[0].changed).toEqual([{ setting, was, now }]);
   });
 
   it('keeps the archived topic settings regardless of the new rules', async () => {

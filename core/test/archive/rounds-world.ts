@@ -2,13 +2,14 @@ import { noopMetrics, silentLogger } from '@robustmq/core';
 import { readManifest, restoreArchive } from '@robustmq/core/internal/archive';
 import { SeededRandom, VirtualClock } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
+import memoryEngine from '@robustmq/engine-memory';
 import { segmentsIn } from '../../src/archive/join-tiers.ts';
 import { decodeDocument } from '../../src/archive/manifest.ts';
 import { ManifestLedger } from '../../src/archive/manifest-ledger.ts';
 import { Manifests } from '../../src/archive/manifests.ts';
 import { headCodec, headKey, NEW_HEAD, segmentCodec, segmentId, segmentKey } from '../../src/chain/chain.ts';
 import { Loop } from '../../src/runtime/async/loop.ts';
-import { DEFAULTS } from '../storage/harness.ts';
+import { DEFAULTS, engineInfos } from '../storage/harness.ts';
 
 export const WITHIN = 60_000;
 const ROUND = WITHIN / 2;
@@ -150,7 +151,11 @@ export class RoundsWorld {
     if (!this.puts.some((kind) => kind !== 'page')) return 0;
     const { reader, clock, random } = this;
     const manifest = await readManifest(reader);
-    const target = { meta: new MemoryMeta(), instance: 'lake', engines: new Set(['disk', 'lake']) };
+    const target = {
+      meta: new MemoryMeta(),
+      instance: 'lake',
+      engines: engineInfos({ disk: memoryEngine, lake: memoryEngine }),
+    };
     const { topics } = await restoreArchive({ ...target, reader, manifest, clock, random });
     const { shards } = topics.find(({ name }) => name === 'fast');
     return Math.min(...shards.map(({ logStart, holes }) => (logStart === 0 ? holes[0].base : 0)));

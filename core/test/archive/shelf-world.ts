@@ -18,7 +18,7 @@ import type { EngineInstance } from '@robustmq/core/internal/engine';
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import type { LogShard } from '../../src/shard/shard.ts';
-import { batch, type Node, openInstanceOf, openNode, readAll, shardOf } from '../storage/harness.ts';
+import { batch, engineInfos, type Node, openInstanceOf, openNode, readAll, shardOf } from '../storage/harness.ts';
 import directoryEngine from './directory-engine.ts';
 
 const durableMemoryEngine: EngineDefinition = {
@@ -26,6 +26,9 @@ const durableMemoryEngine: EngineDefinition = {
   capabilities: { ...memoryEngine.capabilities, durability: 'fsync' },
 };
 const directory = directoryEngine as EngineDefinition;
+
+/** The world's instances, as a restore knows them before they are opened. */
+export const SHELF_ENGINES = engineInfos({ hot: durableMemoryEngine, cold: directory });
 
 const SETTINGS: Partial<TopicSettings> = { engine: 'hot', archive: { to: 'cold', after: 1, keepLocal: 0 } };
 

@@ -4,7 +4,7 @@ import { abortedInArchive } from '@robustmq/core/internal/batch';
 import { isVisibleToReaders } from '@robustmq/core/internal/shard';
 import { afterEach, expect, it } from 'vitest';
 import { consume } from '../storage/consume.ts';
-import { ShelfWorld } from './shelf-world.ts';
+import { SHELF_ENGINES, ShelfWorld } from './shelf-world.ts';
 
 let world: ShelfWorld;
 afterEach(() => world.remove());
@@ -32,7 +32,7 @@ it('an archive that ends before the transaction markers exposes only committed r
   const manifest = await world.manifest();
   const segments = manifest.topics[0]?.shards[0]?.segments ?? [];
 
-  const options = { clock: systemClock, random: systemRandom, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
+  const options = { clock: systemClock, random: systemRandom, engines: SHELF_ENGINES, defaultEngine: 'hot' };
   await restoreArchive({ ...options, meta: world.meta, reader: await world.archive(), manifest, instance: 'cold' });
   await world.start();
   // a producer of the lost cluster keeps its id

@@ -3,7 +3,7 @@ import { restoreArchive } from '@robustmq/core/internal/archive';
 import { holdAnnotations, TABLE_HOLD } from '@robustmq/core/internal/settings';
 import { expect, onTestFinished, test } from 'vitest';
 import { upkeep } from '../../src/shard/upkeep/upkeep.ts';
-import { ShelfWorld } from '../archive/shelf-world.ts';
+import { SHELF_ENGINES, ShelfWorld } from '../archive/shelf-world.ts';
 import { readAll, shardOf } from '../storage/harness.ts';
 import { at, committedOf, marker, mirrorOn, ORIGIN } from './source-log.ts';
 import { failsWith, openWorld } from './world.ts';
@@ -163,7 +163,7 @@ test.each([false, true])('backdated records outlive an archive restore (promoted
     await world.node.storage.drain();
     await world.loseAllButArchive();
     const source = { reader: await world.archive(), manifest: await world.manifest(), instance: 'cold' };
-    const target = { meta: world.meta, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
+    const target = { meta: world.meta, engines: SHELF_ENGINES, defaultEngine: 'hot' };
     await restoreArchive({ ...source, ...target, clock: systemClock, random: systemRandom });
     await world.start();
     const restored = await world.shard();

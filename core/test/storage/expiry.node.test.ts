@@ -4,7 +4,7 @@ import { expiresAt } from '@robustmq/core/internal/broker';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { compact } from '../../src/shard/compaction/compact.ts';
 import { mapKeys } from '../../src/shard/compaction/map-keys.ts';
-import { ShelfWorld } from '../archive/shelf-world.ts';
+import { SHELF_ENGINES, ShelfWorld } from '../archive/shelf-world.ts';
 import { type Node, openNode, readAll, shardOf } from './harness.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -129,7 +129,7 @@ it('the archive of a topic with messageTtlMs omits expired records, and can be v
   const [reader, manifest] = [await world.archive(), await world.manifest()];
   const findings = await Array.fromAsync(verifyArchive(reader, manifest));
   expect(findings.flatMap((one) => (one.kind === 'segment' ? [one.error] : []))).toEqual([undefined, undefined]);
-  const options = { clock: systemClock, random: systemRandom, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
+  const options = { clock: systemClock, random: systemRandom, engines: SHELF_ENGINES, defaultEngine: 'hot' };
   await restoreArchive({ ...options, meta: world.meta, reader, manifest, instance: 'cold' });
   await world.start();
   expect(await world.read()).toEqual(remaining);

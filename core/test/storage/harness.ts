@@ -20,6 +20,7 @@ import {
 import type { EngineInstance } from '@robustmq/core/internal/engine';
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
+import type { EngineInfo } from '../../src/engine/instance.ts';
 
 export const DEFAULTS: TopicSettings = {
   engine: 'memory',
@@ -129,4 +130,14 @@ export async function readAll(shard: Shard, from?: number): Promise<string[]> {
     if (next === at) return found;
     at = next;
   }
+}
+
+/** Instances that have not been opened, by name. */
+export function engineInfos(definitions: Record<string, EngineDefinition>): Map<string, EngineInfo> {
+  return new Map(
+    Object.entries(definitions).map(([name, definition]) => [
+      name,
+      { name, definition, capabilities: definition.capabilities },
+    ]),
+  );
 }

@@ -13,7 +13,7 @@ import { folderOf, restoreSnapshot, takeSnapshot } from '@robustmq/core/internal
 import { MemoryMeta } from '@robustmq/core/testing';
 import { describe, expect, type TestContext, test, vi } from 'vitest';
 import { OWNERS, ownerCodec, shardName } from '../../../../core/src/membership/rows.ts';
-import { ShelfWorld } from '../../../../core/test/archive/shelf-world.ts';
+import { SHELF_ENGINES, ShelfWorld } from '../../../../core/test/archive/shelf-world.ts';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
 import { durableMemoryEngine } from '../../../../core/test/storage/durable-memory-engine.ts';
 import { batch, DEFAULTS, openInstanceOf, openNode, shardOf } from '../../../../core/test/storage/harness.ts';
@@ -100,7 +100,7 @@ describe.concurrent('a single node reports and accepts one leader epoch', () => 
       reader: await world.archive(),
       manifest: await world.manifest(),
       instance: 'cold',
-      engines: new Set(['hot', 'cold']),
+      engines: SHELF_ENGINES,
       defaultEngine: 'hot',
     });
     await world.start();

@@ -9,6 +9,7 @@ import { CORE_SCHEMA } from '../../../../core/src/config/schema.ts';
 import { rowsOf } from '../../../../core/src/meta/rows-of.ts';
 import { persistentEngine } from '../../../../core/test/sim/disks.ts';
 import { Process } from '../../../../core/test/sim/process.ts';
+import { engineInfos } from '../../../../core/test/storage/harness.ts';
 import { openObjectArchive } from '../../src/archive.ts';
 import { objectCodec, objectKey, pointerCodec, segmentCodec as storedSegmentCodec } from '../../src/meta/rows.ts';
 import { openObjects } from '../../src/open.ts';
@@ -174,7 +175,8 @@ export class YearCluster {
     const { clock, meta } = copy;
     const tiers = await clock.run(copy.tiers());
     const [first, ...otherTiers] = random.next() < 0.5 ? tiers : tiers.toReversed();
-    const engines = new Set(['hot', ...this.stores.keys()]);
+    const stores = [...this.stores.keys()].map((name) => [name, objectEngine(undefined)]);
+    const engines = engineInfos({ hot: memoryEngine, ...Object.fromEntries(stores) });
     copy.report = await clock.run(
       restoreArchive({ ...first, ...options, otherTiers, meta, clock, random, engines, defaultEngine: 'hot' }),
     );

@@ -171,7 +171,8 @@ async function restore(
   { flags }: Call,
   options: Pick<RestoreOptions, 'isManifestOnly' | 'erasesUnlisted' | 'stray' | 'progress' | 'missing'>,
 ): Promise<RestoreReport> {
-  const skipped = flags.all('skip-tier');
+  // the store of a skipped tier still belongs to the old cluster, so no restored topic may write to it
+  const usable = config.engines.filter(({ name }) => !flags.all('skip-tier').includes(name));
   const all = {
     clock: systemClock,
     random: systemRandom,
@@ -179,8 +180,9 @@ async function restore(
     manifest,
     instance,
     otherTiers,
-    // the store of a skipped tier still belongs to the old cluster, so no restored topic may write to it
-    engines: new Set(config.engines.map(({ name }) => name).filter((name) => !skipped.includes(name))),
+    engines: new Map(
+      usable.map((engine) => [engine.name, { ...engine, capabilities: engine.definition.capabilities }]),
+    ),
     defaultEngine: config.policy.defaults.engine,
     // a configured default engine would apply in a cluster too
     ...(config.draft.exactOrigin(['defaults', 'engine']).kind === 'default' && { policy: config.policy }),
