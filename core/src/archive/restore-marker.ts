@@ -1,10 +1,10 @@
 /** The Meta row that marks a restore of an archive or a snapshot as in progress. */
-import type { Meta, MetaCommitResult } from '../meta/port.ts';
+import type { Meta } from '../meta/port.ts';
 import type { MetaWriter } from '../meta/put-all.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { RobustError } from '../runtime/errors.ts';
 
-export interface RestoreMarker {
+interface RestoreMarker {
   readonly cluster: string;
   /** For a snapshot: the time when it was taken. */
   readonly manifest: number;
@@ -23,30 +23,38 @@ const codec: RowCodec<RestoreMarker> = rowCodec('N', 1, ({ cluster, manifest, in
   return { ...ofSnapshot, cluster, manifest, instance };
 });
 
-/** @throws RESTORE_UNFINISHED if Meta has the marker of any restore but `own` */
-export async function readRestoreMarker(
-  meta: Meta,
-  own?: RestoreMarker,
-): Promise<{ readonly marker?: RestoreMarker; readonly revision: number }> {
-  const found = await meta.get(RESTORE_MARKER_KEY);
-  if (found === undefined) return { revision: 0 };
-  const marker = codec.decode(found.value, found.key);
-  if (marker.cluster !== own?.cluster || marker.manifest !== own.manifest || marker.instance !== own.instance)
-    throw restoreUnfinishedError(marker);
-  return { marker, revision: found.revision };
+export interface BegunRestore {
+  /** The marker that an interrupted attempt at the same restore has left. */
+  readonly earlier: RestoreMarker | undefined;
+  /** Writes the marker. @throws RESTORE_UNFINISHED if another process has changed it */
+  mark(progress?: Pick<RestoreMarker, 'tries' | 'instances'>): Promise<void>;
 }
 
-/** Fails if the marker has changed since `revision`. */
-export function putRestoreMarker(
-  { meta, random }: MetaWriter,
-  marker: RestoreMarker,
-  revision: number,
-): Promise<MetaCommitResult> {
+/** Writes nothing yet, so that the caller can still refuse. @throws RESTORE_UNFINISHED for any restore but `own` */
+export async function beginRestore({ meta, random }: MetaWriter, own: RestoreMarker): Promise<BegunRestore> {
   const key = RESTORE_MARKER_KEY;
-  return meta.commit({ id: random.uuid(), guards: [{ key, revision }], puts: [{ key, value: codec.encode(marker) }] });
+  const found = await meta.get(key);
+  const earlier = found && codec.decode(found.value, key);
+  const isOwn =
+    earlier?.cluster === own.cluster && earlier.manifest === own.manifest && earlier.instance === own.instance;
+  if (earlier !== undefined && !isOwn) throw restoreUnfinishedError(earlier);
+  let revision = found?.revision ?? 0;
+  const mark: BegunRestore['mark'] = async (progress) => {
+    const puts = [{ key, value: codec.encode({ ...own, ...progress }) }];
+    const result = await meta.commit({ id: random.uuid(), guards: [{ key, revision }], puts });
+    if (!result.ok) throw restoreUnfinishedError(own);
+    revision = result.revision;
+  };
+  return { earlier, mark };
 }
 
-export function restoreUnfinishedError({ cluster, manifest, instance, snapshot }: RestoreMarker): RobustError {
+/** @throws RESTORE_UNFINISHED if a restore was started but not finished */
+export async function refuseHalfRestored(meta: Meta): Promise<void> {
+  const found = await meta.get(RESTORE_MARKER_KEY);
+  if (found !== undefined) throw restoreUnfinishedError(codec.decode(found.value, found.key));
+}
+
+function restoreUnfinishedError({ cluster, manifest, instance, snapshot }: RestoreMarker): RobustError {
   const what =
     snapshot === undefined
       ? `manifest ${manifest} of cluster ${cluster} into instance ${instance}`

@@ -34,7 +34,7 @@ import { type ManifestRow, manifestKey, manifestRowCodec } from './manifest-row.
 import { type MissingRange, missingRanges } from './missing-ranges.ts';
 import { manifestNumbers } from './open-archive.ts';
 import { hidePartialTransactions, withHiddenTransactions } from './partial-transactions.ts';
-import { putRestoreMarker, RESTORE_MARKER_KEY, readRestoreMarker } from './restore-marker.ts';
+import { beginRestore, RESTORE_MARKER_KEY } from './restore-marker.ts';
 import { restoredChain } from './restored-chain.ts';
 import { SegmentScanner } from './segment-scanner.ts';
 import { compareObjects, type OrphanObject } from './verify.ts';
@@ -134,11 +134,6 @@ const OPEN_CONCURRENCY = 16;
 /** The digest of a restored manifest. It is not a hash, so the new cluster writes its own manifest at once. */
 const RESTORED_DIGEST = '';
 
-/** Throws if a restore from an archive was started but not finished. @throws RESTORE_UNFINISHED */
-export async function refuseHalfRestored(meta: Meta): Promise<void> {
-  await readRestoreMarker(meta);
-}
-
 /** @throws TOPIC_EXISTS, INSTANCE_CHANGED, RESTORE_UNFINISHED, IO_ERROR, CORRUPT */
 export async function restoreArchive(options: RestoreOptions): Promise<RestoreReport> {
   if (options.isManifestOnly) return await restoreManifests(options);
@@ -221,8 +216,8 @@ function tiersOf({ reader, manifest, instance, otherTiers = [] }: RestoreOptions
 async function begin(options: RestoreOptions): Promise<boolean> {
   const { meta, manifest, instance, reader } = options;
   const { number } = manifest.additions ?? manifest;
-  const marker = { cluster: reader.cluster, manifest: number, instance };
-  if ((await readRestoreMarker(meta, marker)).marker !== undefined) return true;
+  const { earlier, mark } = await beginRestore(options, { cluster: reader.cluster, manifest: number, instance });
+  if (earlier !== undefined) return true;
   // a restore may be repeated in order to add `erasesUnlisted`
   const isRepeated = options.erasesUnlisted === true && (await wasJustRestored(options));
   for (const { name } of tiersOf(options).flatMap((tier) => tier.manifest.topics))
@@ -230,8 +225,7 @@ async function begin(options: RestoreOptions): Promise<boolean> {
       throw new StorageError('TOPIC_EXISTS', `topic ${name} already exists`, {
         hint: 'Restore into a new data directory, specified with --data',
       });
-  if (!(await putRestoreMarker(options, marker, 0)).ok)
-    throw new StorageError('META_GUARD_FAILED', 'another restore has begun', { where: RESTORE_MARKER_KEY });
+  await mark();
   return isRepeated;
 }
 

@@ -17,11 +17,11 @@ export {
   type RestoredTopic,
   type RestoreOptions,
   type RestoreReport,
-  refuseHalfRestored,
   restoreArchive,
 } from '../archive/restore.ts';
 export { type RestoreCheck, RestoreChecks } from '../archive/restore-checks.ts';
 export type { TopicForecast } from '../archive/restore-forecast.ts';
+export { refuseHalfRestored } from '../archive/restore-marker.ts';
 export { SchemaCopies } from '../archive/schema-copies.ts';
 export type { Amount, ArchiveStatus, ShardArchiveStatus } from '../archive/status.ts';
 export { type OrphanObject, verifyArchive } from '../archive/verify.ts';

@@ -8,12 +8,7 @@
 
 import { readSchemas } from '../archive/archived-schemas.ts';
 import { type RestoredShard, reportOf } from '../archive/restore.ts';
-import {
-  putRestoreMarker,
-  RESTORE_MARKER_KEY,
-  readRestoreMarker,
-  restoreUnfinishedError,
-} from '../archive/restore-marker.ts';
+import { beginRestore, RESTORE_MARKER_KEY } from '../archive/restore-marker.ts';
 import { PRESENCE_TOPIC } from '../broker/internal-names.ts';
 import { liveKey, liveSegments, segmentIdPrefix } from '../chain/chain.ts';
 import { readChain } from '../chain/read-chains.ts';
@@ -176,24 +171,19 @@ async function begin(options: RestoreSnapshotOptions, archives: RestoreArchives)
   const { adopted } = archives;
   const instance = adopted.length > 0 && options.continuation?.isLatest ? `${adopted} (latest)` : adopted.join();
   const own = { cluster: manifest.cluster, manifest: manifest.takenAt, instance, snapshot: manifest.name };
-  const { marker: before, revision: found } = await readRestoreMarker(meta, own);
-  if (before === undefined && (await meta.list({ prefix: '', limit: 1 })).entries.length > 0)
+  const { earlier, mark } = await beginRestore(options, own);
+  if (earlier === undefined && (await meta.list({ prefix: '', limit: 1 })).entries.length > 0)
     throw notEmpty('metadata already exists', 'Specify a new data directory with --data; with etcd also a new prefix');
-  const { tries = 0, instances = adopted } = before ?? {};
-  const writeMarker = async (now: readonly string[], revision: number): Promise<number> => {
-    const result = await putRestoreMarker(options, { ...own, tries: tries + 1, instances: now }, revision);
-    if (!result.ok) throw restoreUnfinishedError(own);
-    return result.revision;
-  };
+  const { tries = 0, instances = adopted } = earlier ?? {};
   await options.checkEngines?.(instances);
-  const revision = await writeMarker(instances, found);
+  await mark({ tries: tries + 1, instances });
   await archives.takeOver(options);
   const engines = await options.openEngines(instances);
   // the old cluster's segments would have the same ids as the restored ones
   for (const { name, engine } of engines.values())
     if (!instances.includes(name) && (await engine.list({ prefix: '', limit: 1 })).length > 0)
       throw notEmpty(`engine ${name} has segments`, 'Give it storage of its own, and begin with a new data directory');
-  await writeMarker([...engines.keys()], revision);
+  await mark({ tries: tries + 1, instances: [...engines.keys()] });
   return { engines, tries };
 }
 
