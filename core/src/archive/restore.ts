@@ -149,10 +149,7 @@ async function restoreManifests(options: RestoreOptions): Promise<RestoreReport>
   const schemaRows = await readSchemas(tiersOf(options));
   const isResuming = await begin(options);
   const tiers: AdoptedTier[] = [];
-  for (const tier of tiersOf(options)) {
-    tiers.push(await adoptTier({ ...options, ...tier }));
-    await putManifestRow({ ...options, ...tier });
-  }
+  for (const tier of tiersOf(options)) tiers.push(await adoptTier({ ...options, ...tier }));
   const lost = new Set(tiers.flatMap((tier) => [...tier.lost]));
   options.missing?.(missingRanges(tiers, lost));
   const tierOf = tierLookup(tiers);
@@ -242,13 +239,17 @@ async function wasJustRestored(options: RestoreOptions): Promise<boolean> {
 async function adoptTier(options: RestoreOptions): Promise<AdoptedTier> {
   const { meta, reader, manifest, instance } = options;
   // take over the store before listing it, so that its former cluster can no longer delete anything
-  await reader.adopt(metaOfInstance(meta, instance), []);
+  const incarnation = await takeOverStore(options);
   const toDiscard: OrphanObject[] = [];
   const lost = await findLostSegments(options, (object) => {
     options.stray?.(object);
     if (options.erasesUnlisted === true && reader.discard !== undefined) toDiscard.push(object);
   });
-  const incarnation = await adoptAll(options, ({ id }) => !lost.has(id));
+  const segments = segmentsIn(manifest).filter(({ id }) => !lost.has(id));
+  for (let at = 0; at < segments.length; at += ADOPT_BATCH_SIZE) {
+    if (at > 0) options.progress?.('segments', at, segments.length);
+    await reader.adopt(metaOfInstance(meta, instance), segments.slice(at, at + ADOPT_BATCH_SIZE));
+  }
   return { reader, manifest, instance, incarnation, lost, toDiscard };
 }
 
@@ -275,17 +276,10 @@ export async function findLostSegments(
   return gone;
 }
 
-async function adoptAll(
-  { meta, manifest, reader, instance, progress }: RestoreOptions,
-  existsInStore: (segment: ArchivedSegment) => boolean,
-): Promise<string> {
-  const scoped = metaOfInstance(meta, instance);
-  const segments = segmentsIn(manifest).filter(existsInStore);
-  let { incarnation } = await reader.adopt(scoped, segments.slice(0, ADOPT_BATCH_SIZE));
-  for (let at = ADOPT_BATCH_SIZE; at < segments.length; at += ADOPT_BATCH_SIZE) {
-    progress?.('segments', at, segments.length);
-    ({ incarnation } = await reader.adopt(scoped, segments.slice(at, at + ADOPT_BATCH_SIZE)));
-  }
+/** Locks the store's former cluster out. @returns the instance's incarnation */
+export async function takeOverStore(store: Tier & MetaWriter): Promise<string> {
+  const { incarnation } = await store.reader.adopt(metaOfInstance(store.meta, store.instance), []);
+  await putManifestRow(store);
   return incarnation;
 }
 

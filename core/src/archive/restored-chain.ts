@@ -1,9 +1,10 @@
 /** Rebuilds a shard's chain from an archive alone. Pure. */
-import { type HeadRow, NEW_HEAD, type SegmentRow } from '../chain/chain.ts';
-import { type ChainPlan, gapRow, planSkip, type ShardRef } from '../recovery/chain-plan.ts';
+import { NEW_HEAD, type SegmentRow } from '../chain/chain.ts';
+import { type ChainPlan, planSkip, type ShardRef } from '../recovery/chain-plan.ts';
 import { skipsFor } from '../recovery/skips.ts';
 import type { JoinedShard } from './join-tiers.ts';
 import type { ArchivedSegment } from './manifest.ts';
+import { resumedChain } from './resumed-chain.ts';
 
 export interface RestoredChainOptions extends ShardRef {
   /** Time since the manifest was written, in ms. More records may have been appended during it. */
@@ -19,30 +20,13 @@ export interface RestoredChainOptions extends ShardRef {
  */
 export function restoredChain(found: JoinedShard | undefined, options: RestoredChainOptions): ChainPlan {
   const { topicId, shard, elapsedMs } = options;
-  const { epoch, reserved, nextSeq, logStart, segments, replaced } = found ?? {
-    ...NEW_HEAD,
-    segments: [],
-    replaced: [],
-  };
-  const appendMaxTs = segments.at(-1)?.appendMaxTs ?? 0;
-  let seq = nextSeq;
-  const rows: SegmentRow[] = [];
-  for (const segment of segments) {
-    const before = rows.at(-1);
-    if (before !== undefined && before.end < segment.base)
-      rows.push(gapRow(options, seq++, { ...before, appendMaxTs }, segment.base));
-    rows.push(toSealedRow(segment, options));
-  }
-  const head: HeadRow = {
-    epoch: segments.reduce((highest, segment) => Math.max(highest, segment.epoch), epoch),
-    owner: 0,
-    logStart: Math.max(logStart, rows[0]?.base ?? 0),
-    reserved,
-    nextSeq: seq,
-  };
-  const skipped = planSkip({ topicId, shard, head, rows }, skipsFor('archive', { ms: elapsedMs }));
+  const { segments, replaced, ...archived } = found ?? { ...NEW_HEAD, shard, segments: [], replaced: [] };
+  const listed = segments.map((segment) => toSealedRow(segment, options));
+  const epoch = listed.reduce((highest, row) => Math.max(highest, row.epoch), 0);
+  const chain = resumedChain({ ...NEW_HEAD, epoch }, [], { topicId, archived, listed, gone: new Set() });
+  const skipped = planSkip(chain, skipsFor('archive', { ms: elapsedMs }));
   const deleting = replaced.map((segment): SegmentRow => ({ ...toSealedRow(segment, options), state: 'DELETING' }));
-  return { ...skipped, rows: [...rows, ...skipped.rows, ...deleting] };
+  return { ...skipped, rows: [...chain.rows, ...skipped.rows, ...deleting] };
 }
 
 export function toSealedRow(

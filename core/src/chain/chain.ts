@@ -198,6 +198,15 @@ export function liveSegments(rows: readonly SegmentRow[]): SegmentRow[] {
   return rows.filter((row) => row.state !== 'DELETING').sort((a, b) => a.base - b.base || a.seq - b.seq);
 }
 
+/** @param sealed in offset order, without overlaps */
+export function firstOverlap<Sealed extends Pick<SegmentRow, 'base' | 'end'>>(
+  sealed: readonly Sealed[],
+  { base, end }: SegmentRow,
+): Sealed | undefined {
+  const found = sealed[countWhile(sealed.length, (at) => (sealed[at]?.end ?? 0) <= base)];
+  return found !== undefined && found.base < Math.max(end, base + 1) ? found : undefined;
+}
+
 /** The index in `rows` (in order of base) of the last one that begins at or below `offset`; -1 when there is none. */
 export function indexAtOrBelow(rows: readonly { readonly base: number }[], offset: number): number {
   return countWhile(rows.length, (index) => (rows[index]?.base ?? 0) <= offset) - 1;

@@ -12,7 +12,7 @@ import { withReplacedQueue, withStartAtCut } from '../archive/later-consumers.ts
 import type { ArchivedSegment, KeptSegment } from '../archive/manifest.ts';
 import { type MissingRange, missingRanges } from '../archive/missing-ranges.ts';
 import { archivedBatches, checkSegment } from '../archive/read-segments.ts';
-import { findLostSegments, putManifestRow } from '../archive/restore.ts';
+import { findLostSegments, takeOverStore } from '../archive/restore.ts';
 import { toSealedRow } from '../archive/restored-chain.ts';
 import type { OrphanObject } from '../archive/verify.ts';
 import { forEachBatch } from '../batch/check.ts';
@@ -211,11 +211,8 @@ export class RestoreArchives implements PartSources {
 
   /** Must precede the opening of the engines. */
   async takeOver(target: MetaWriter): Promise<void> {
-    for (const tier of this.#mode.takesOver ? this.tiers : []) {
-      const { incarnation } = await tier.reader.adopt(metaOfInstance(target.meta, tier.instance), []);
-      this.#incarnations.set(tier.instance, incarnation);
-      await putManifestRow({ ...target, ...tier });
-    }
+    for (const tier of this.#mode.takesOver ? this.tiers : [])
+      this.#incarnations.set(tier.instance, await takeOverStore({ ...target, ...tier }));
   }
 
   /**

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { resumedChain } from '../../src/archive/resumed-chain.ts';
 import { liveSegments, NEW_HEAD } from '../../src/chain/chain.ts';
 import { findFork } from '../../src/snapshot/takeover/fork.ts';
-import { resumedChain } from '../../src/snapshot/takeover/resumed-chain.ts';
 
 /** `1:lake:0-5` is segment 1 with five records. An open segment has no end. */
 function parse(text) {

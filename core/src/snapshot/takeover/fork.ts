@@ -3,8 +3,7 @@
  * it has sealed a segment early, and may have given the following offsets to other records. Pure.
  */
 import type { ArchivedSegment } from '../../archive/manifest.ts';
-import { type EpochStart, isUnsealed, type SegmentRow } from '../../chain/chain.ts';
-import { countWhile } from '../../runtime/search.ts';
+import { type EpochStart, firstOverlap, isUnsealed, type SegmentRow } from '../../chain/chain.ts';
 
 export interface Fork {
   readonly segment: ArchivedSegment;
@@ -44,15 +43,6 @@ export function findFork(
 export function findHole(listed: readonly ArchivedSegment[], from: number): Fork | undefined {
   const segment = listed.find(({ gapFrom, base }, at) => (gapFrom ?? base) > Math.max(from, listed[at - 1]?.end ?? 0));
   return segment && { segment, end: segment.base };
-}
-
-/** @param sealed in offset order, without overlaps */
-export function firstOverlap<Sealed extends Pick<SegmentRow, 'base' | 'end'>>(
-  sealed: readonly Sealed[],
-  { base, end }: SegmentRow,
-): Sealed | undefined {
-  const found = sealed[countWhile(sealed.length, (at) => (sealed[at]?.end ?? 0) <= base)];
-  return found !== undefined && found.base < Math.max(end, base + 1) ? found : undefined;
 }
 
 export function isSameSegment(own: SegmentRow, listed: SegmentRow): boolean {

@@ -2,7 +2,7 @@
 import type { ArchivedSegment } from '../../archive/manifest.ts';
 import { isControl } from '../../batch/header.ts';
 import { endingOf } from '../../batch/transactions/control-batch.ts';
-import { liveSegments, type SegmentRow } from '../../chain/chain.ts';
+import { firstOverlap, liveSegments, type SegmentRow } from '../../chain/chain.ts';
 import type { ArchiveReader, SegmentReader } from '../../engine.ts';
 import { sleep } from '../../runtime/async/sleep.ts';
 import { isStorageError, StorageError } from '../../runtime/errors.ts';
@@ -10,7 +10,6 @@ import { unlessDamaged } from '../../shard/read/readable.ts';
 import { withReader } from '../../shard/read/with-reader.ts';
 import { isSpareCopy } from '../../shard/upkeep/moved-segments.ts';
 import { batchesOf, replaySegment } from '../../shard/write/recovery.ts';
-import { firstOverlap } from './fork.ts';
 import { type BatchSource, recordsDiffer } from './record-comparison.ts';
 import { type ClusterAccess, inspectRemote, RETRY_MS, readStored, replayed } from './stored-segments.ts';
 

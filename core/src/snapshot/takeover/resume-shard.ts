@@ -3,9 +3,11 @@ import type { ArchivedSegment, ArchivedShard } from '../../archive/manifest.ts';
 import { archivedBatches } from '../../archive/read-segments.ts';
 import type { RestoreOptions } from '../../archive/restore.ts';
 import { toSealedRow } from '../../archive/restored-chain.ts';
+import { resumedChain } from '../../archive/resumed-chain.ts';
 import { SegmentScanner } from '../../archive/segment-scanner.ts';
 import type { Span } from '../../archive/shard-scan.ts';
 import {
+  firstOverlap,
   type HeadRow,
   isUnsealed,
   liveSegments,
@@ -24,7 +26,7 @@ import type { TopicPolicy } from '../../settings/policy.ts';
 import { instanceOf } from '../../shard/environment.ts';
 import { unlessDamaged } from '../../shard/read/readable.ts';
 import { withReader } from '../../shard/read/with-reader.ts';
-import { type Fork, findFork, findHole, firstOverlap, isSameSegment } from './fork.ts';
+import { type Fork, findFork, findHole, isSameSegment } from './fork.ts';
 import { type Backup, hideNewerTransactions } from './newer-transactions.ts';
 import {
   type Access,
@@ -34,7 +36,6 @@ import {
   unhidden,
   withoutLastAborts,
 } from './own-records.ts';
-import { resumedChain } from './resumed-chain.ts';
 import {
   type ClusterAccess,
   copySegment,

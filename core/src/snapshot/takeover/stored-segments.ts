@@ -2,7 +2,7 @@
 
 import { withoutReplaced } from '../../archive/join-tiers.ts';
 import { forEachBatch } from '../../batch/check.ts';
-import { epochStarts, liveSegments, type SegmentRow } from '../../chain/chain.ts';
+import { epochStarts, firstOverlap, liveSegments, type SegmentRow } from '../../chain/chain.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
 import type { SegmentRead, SegmentReader, SegmentState } from '../../engine.ts';
 import { sleep } from '../../runtime/async/sleep.ts';
@@ -10,7 +10,7 @@ import { isStorageError } from '../../runtime/errors.ts';
 import { instanceOf, type ShardEnvironment } from '../../shard/environment.ts';
 import { withReader } from '../../shard/read/with-reader.ts';
 import { batchesOf, replaySegment, sealedRow } from '../../shard/write/recovery.ts';
-import { epochsOf, firstOverlap } from './fork.ts';
+import { epochsOf } from './fork.ts';
 
 export type SegmentAccess = Pick<ShardEnvironment, 'engines' | 'nodeId' | 'clock' | 'logger'>;
 

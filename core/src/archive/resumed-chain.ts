@@ -1,9 +1,8 @@
-/** Updates the chain of a backup from manifests that the original wrote later. Pure. */
+/** Updates a backup's chain from manifests that were written later. For an archive restore it starts empty. Pure. */
 
-import type { ArchivedShard } from '../../archive/manifest.ts';
-import { type HeadRow, isUnsealed, liveSegments, type SegmentRow } from '../../chain/chain.ts';
-import { type ChainPlan, gapRow } from '../../recovery/chain-plan.ts';
-import { firstOverlap } from './fork.ts';
+import { firstOverlap, type HeadRow, isUnsealed, liveSegments, type SegmentRow } from '../chain/chain.ts';
+import { type ChainPlan, gapRow } from '../recovery/chain-plan.ts';
+import type { ArchivedShard } from './manifest.ts';
 
 export interface ResumedChainOptions {
   readonly topicId: string;
