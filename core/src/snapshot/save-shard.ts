@@ -39,7 +39,7 @@ export interface SaveShardOptions {
   saved(bytes: number): void;
 }
 
-export interface ShardInSnapshot {
+interface ShardInSnapshot {
   readonly bounds: SavedShard;
   readonly segments: readonly SavedSegment[];
 }

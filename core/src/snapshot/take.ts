@@ -13,27 +13,23 @@ import type { Meta } from '../meta/port.ts';
 import { sleep } from '../runtime/async/sleep.ts';
 import { RobustError, StorageError } from '../runtime/errors.ts';
 import type { Clock, Random } from '../runtime/world.ts';
-import type { SegmentInfo } from '../shard.ts';
 import type { Storage } from '../storage/interface.ts';
-import type { Topic } from '../topic.ts';
 import { allSnapshotsIn, around } from './catalog.ts';
-import { type AskNodes, type Cut, cutLogs, isDisturbed, shardKey, snapshotDisturbedError, whileHeld } from './cut.ts';
+import { type AskNodes, isDisturbed, shardKey } from './cut.ts';
 import { isDamage } from './damage-marks.ts';
 import { BlobWriter, SnapshotFolder } from './folder.ts';
-import { nameAt, type SavedSegment, type SavedTopic, SNAPSHOT_NAME, type SnapshotManifest } from './format.ts';
+import { nameAt, type SavedTopic, SNAPSHOT_NAME, type SnapshotManifest } from './format.ts';
 import { forEachConcurrently } from './jobs.ts';
-import { indexesOf, isCompacted, readTopics, type TopicAtCut, unlessDeleted, withRetries } from './live-topics.ts';
+import { indexesOf, isCompacted, readTopics, type TopicAtCut } from './live-topics.ts';
 import { withLock } from './lock.ts';
-import { saveRows } from './meta-rows.ts';
 import { readOrigin } from './origin-row.ts';
 import { PausedNodes } from './paused-nodes.ts';
 import { reusableBlobs } from './reusable-blobs.ts';
-import { type ShardInSnapshot, saveShard } from './save-shard.ts';
-import { readTableRows } from './table-rows.ts';
+import { copyOf, ShardCopier, type ShardCopies } from './shard-copier.ts';
+import { type StateAtCut, stateAtCut } from './state-at-cut.ts';
 
-const OPEN_CONCURRENCY = 64;
-/** Each copy holds a chunk twice in memory, plus one read. */
-const COPY_CONCURRENCY = 4;
+const TOPICS_IN_MEMORY = 32;
+const LIST_CONCURRENCY = 4;
 /** Together, the attempts take longer than a cluster needs to detect that a node is down. */
 const MAX_TRIES = 5;
 const BETWEEN_TRIES_MS = 1000;
@@ -164,133 +160,72 @@ interface SnapshotContext extends TakeOptions {
   readonly earlier: ReadonlyMap<string, SavedTopic>;
 }
 
-/** A topic whose shards are being copied. */
-interface TopicCopy {
-  readonly topic: TopicAtCut;
-  readonly shards: ShardInSnapshot[];
-  left: number;
-  earlier?: Promise<ReadonlyMap<number, readonly SavedSegment[]>>;
-}
-
 class SnapshotAttempt {
   readonly #parts: SnapshotContext;
-  /** The shards that were opened, with the segments that compacted ones had at that time. */
-  readonly #beforeCut = new Map<string, readonly SegmentInfo[] | undefined>();
+  readonly #copies: ShardCopies = new Map();
+  readonly #copier: ShardCopier;
   readonly #saved: SavedTopic[] = [];
   #savedBytes = 0;
   readonly #progress = { shardsDone: 0, shards: 0, bytes: 0 };
 
   constructor(parts: SnapshotContext) {
+    const progress = (bytes: number, shards: number): void => {
+      this.#progress.bytes += bytes;
+      this.#progress.shardsDone += shards;
+      parts.progress?.({ ...this.#progress, newBytes: parts.blobs.newBytes });
+    };
     this.#parts = parts;
+    this.#copier = new ShardCopier(this.#copies, { ...parts, progress });
   }
 
   async run(): Promise<Omit<SnapshotManifest, 'name' | 'cluster' | 'server'>> {
-    const { meta, clock, nodes, blobs } = this.#parts;
+    const { nodes, blobs } = this.#parts;
     const before = await readTopics(this.#parts);
-    await this.#openShards(before);
-    const tables = await readTableRows(meta);
-    const cut = await cutLogs(nodes.ask, nodes.holder, whileHeld(this.#parts));
-    const takenAt = Math.floor(clock.wall());
-    // read after the cut, so that everything its records refer to exists
-    const topics = await readTopics(this.#parts, before);
-    const rows = await saveRows(meta, (all) => blobs.putList(all));
-    rows.push(...(await blobs.putList(tables)));
+    await this.#copier.prepare(before, new Map());
+    const state = await stateAtCut(this.#parts, nodes, before, (rows) => blobs.putList(rows));
+    const { takenAt, topics, rows } = state;
     this.#progress.shards = topics.reduce((sum, { shards }) => sum + shards, 0);
-    await this.#copy(topics.filter(isCompacted), cut);
+    await this.#copy(topics.filter(isCompacted), state);
     // a failure is harmless, since the request is repeated every second
     await nodes.pause({ compaction: false }).catch(() => {});
     await this.#copy(
       topics.filter((topic) => !isCompacted(topic)),
-      cut,
+      state,
     );
     const pages = await blobs.putList(this.#saved.sort((a, b) => (a.name < b.name ? -1 : 1)));
     const bytes = this.#savedBytes;
     return { takenAt, topicCount: this.#saved.length, bytes, newBytes: blobs.newBytes, rows, topics: pages };
   }
 
-  /** Opens all shards of the topics, since only an open shard knows its end offset. */
-  #openShards(topics: readonly Topic[]): Promise<void> {
-    const { storage } = this.#parts;
-    const shards = topics.flatMap((topic) => indexesOf(topic).map((index) => ({ topic, index })));
-    return forEachConcurrently(shards, OPEN_CONCURRENCY, this.#parts, ({ topic, index }) =>
-      unlessDeleted(this.#parts, topic.id, async () => {
-        const segments = await withRetries(this.#parts, `${topic.name}/${index}`, () =>
-          storage.shard(topic, index).segments(),
-        );
-        this.#beforeCut.set(shardKey(topic.id, index), isCompacted(topic) ? segments : undefined);
-      }),
-    );
-  }
-
-  #copy(topics: readonly TopicAtCut[], cut: Cut): Promise<void> {
-    const jobs = topics.flatMap((topic) => {
-      const copy: TopicCopy = { topic, shards: [], left: topic.shards };
-      return indexesOf(topic).map((index) => ({ copy, index }));
-    });
-    return forEachConcurrently(jobs, COPY_CONCURRENCY, this.#parts, ({ copy, index }, signal) =>
-      unlessDeleted(this.#parts, copy.topic.id, async () => {
-        copy.shards[index] = await this.#copyShard(copy, index, cut, signal);
-        this.#progress.shardsDone++;
-        this.#reportProgress(0);
-        if (--copy.left === 0) await this.#finish(copy);
-      }),
-    );
-  }
-
-  async #copyShard(copy: TopicCopy, index: number, cut: Cut, signal: AbortSignal): Promise<ShardInSnapshot> {
-    const { storage, blobs } = this.#parts;
-    const { topic } = copy;
-    const key = shardKey(topic.id, index);
-    const found = cut.get(key);
-    if (found === undefined && this.#beforeCut.has(key))
-      throw snapshotDisturbedError(`${topic.name}/${index} changed its owner`);
-    // a shard that was created during the attempt and was not open at the cut had no records then
-    const { logStart = 0, end = 0, epoch = 0, openFrom } = found ?? {};
-    copy.earlier ??= this.#earlierSegments(topic.id);
-    return saveShard(
-      storage.shard(topic, index),
-      { logStart, end, epoch, openFrom },
-      {
-        blobs,
-        signal,
-        earlier: (await copy.earlier).get(index) ?? [],
-        beforeCut: this.#beforeCut.get(key),
-        withRetries: (ask) => withRetries(this.#parts, `${topic.name}/${index}`, ask),
-        saved: (bytes) => this.#reportProgress(bytes),
-      },
-    );
-  }
-
-  async #earlierSegments(topicId: string): Promise<ReadonlyMap<number, readonly SavedSegment[]>> {
-    const topic = this.#parts.earlier.get(topicId);
-    try {
-      return topic === undefined ? new Map() : await this.#parts.folder.segments(topic);
-    } catch (error) {
-      if (isDamage(error)) return new Map();
-      throw error;
+  async #copy(all: readonly TopicAtCut[], { cut, takenAt }: StateAtCut): Promise<void> {
+    for (let at = 0; at < all.length; at += TOPICS_IN_MEMORY) {
+      const topics = all.slice(at, at + TOPICS_IN_MEMORY);
+      await forEachConcurrently(topics, LIST_CONCURRENCY, this.#parts, (topic) => this.#loadEarlier(topic));
+      await this.#copier.copy(topics, cut, takenAt);
+      await forEachConcurrently(topics, LIST_CONCURRENCY, this.#parts, (topic) => this.#finish(topic));
     }
   }
 
-  async #finish(copy: TopicCopy): Promise<void> {
-    const { name, id, overrides, settings, stored } = copy.topic;
-    const shards = copy.shards.splice(0);
-    delete copy.earlier;
-    const all = shards.flatMap((shard) => shard.segments);
-    const segments = await this.#parts.blobs.putList(all);
-    for (const { chunks } of all) for (const { bytes } of chunks) this.#savedBytes += bytes;
-    this.#saved.push({
-      name,
-      id,
-      overrides,
-      settings,
-      shards: shards.map(({ bounds }) => bounds),
-      segments,
-      ...stored,
-    });
+  async #loadEarlier({ id }: TopicAtCut): Promise<void> {
+    const topic = this.#parts.earlier.get(id);
+    try {
+      for (const [index, segments] of topic ? await this.#parts.folder.segments(topic) : [])
+        copyOf(this.#copies, shardKey(id, index)).unused = segments;
+    } catch (error) {
+      if (!isDamage(error)) throw error;
+    }
   }
 
-  #reportProgress(bytes: number): void {
-    this.#progress.bytes += bytes;
-    this.#parts.progress?.({ ...this.#progress, newBytes: this.#parts.blobs.newBytes });
+  async #finish(topic: TopicAtCut): Promise<void> {
+    const { name, id, overrides, settings, stored } = topic;
+    const keys = indexesOf(topic).map((index) => shardKey(id, index));
+    const copies = keys.map((key) => copyOf(this.#copies, key));
+    for (const key of keys) this.#copies.delete(key);
+    if (copies.some(({ problem }) => problem !== undefined)) return; // the topic was deleted meanwhile
+    const all = copies.flatMap((copy) => copy.segments);
+    const segments = await this.#parts.blobs.putList(all);
+    for (const { chunks } of all) for (const { bytes } of chunks) this.#savedBytes += bytes;
+    const shards = copies.map(({ bounds }) => bounds);
+    this.#saved.push({ name, id, overrides, settings, shards, segments, ...stored });
   }
 }

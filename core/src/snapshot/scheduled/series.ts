@@ -3,7 +3,7 @@ import { sleep } from '../../runtime/async/sleep.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import type { Random } from '../../runtime/world.ts';
 import { PAUSE_LEASE_MS } from '../../storage/snapshot-pause.ts';
-import { type AskNodes, cutLogs, newestEnds, shardKey, whileHeld } from '../cut.ts';
+import { type AskNodes, newestEnds, shardKey } from '../cut.ts';
 import { fileOf, type SnapshotFolder } from '../folder.ts';
 import {
   type BlobRef,
@@ -13,16 +13,15 @@ import {
   type SavedTopic,
   type SnapshotManifest,
 } from '../format.ts';
-import { indexesOf, type LiveCluster, readTopics, type TopicAtCut } from '../live-topics.ts';
-import { saveRows } from '../meta-rows.ts';
-import { readTableRows } from '../table-rows.ts';
+import { indexesOf, type LiveCluster, readTopics } from '../live-topics.ts';
+import { type CopyOptions, loadCopies, ShardCopier, type ShardCopies } from '../shard-copier.ts';
+import { type StateAtCut, stateAtCut } from '../state-at-cut.ts';
 import { Inventory } from './inventory.ts';
 import { ownArchives } from './left-out.ts';
 import { DAILY_LEVEL, DAY_MS, dueLevel, mergeChunks } from './merge.ts';
 import { type CheckStore, isShared, levelOf, PackWriter } from './packs.ts';
 import { Pages } from './pages.ts';
 import type { StaleShard } from './row.ts';
-import { loadCopies, ShardCopier, type ShardCopies } from './saved-shards.ts';
 import { hasLostTopic, sparedTimes } from './spared.ts';
 
 const MAX_CUTS = 3;
@@ -51,12 +50,6 @@ export interface Taken {
 }
 
 type ClusterFields = Pick<SnapshotManifest, 'cluster' | 'server' | 'archives' | 'origin'>;
-
-interface Copied {
-  readonly takenAt: number;
-  readonly topics: readonly TopicAtCut[];
-  readonly rows: readonly BlobRef[];
-}
 
 export class Series {
   readonly inventory: Inventory;
@@ -101,7 +94,7 @@ export class Series {
 
   /** Stores everything but the manifest. */
   async take(fields: ClusterFields, hasPredecessor: boolean): Promise<Taken> {
-    const { clock, copiesArchives } = this.#options;
+    const { clock, copiesArchives, everyMs } = this.#options;
     const { damaged, sequence } = this.inventory;
     await this.#flush();
     const scheduled = Math.max(sequence, this.previous?.scheduled ?? 0) + 1;
@@ -115,7 +108,11 @@ export class Series {
     let archives = Object.keys((!copiesArchives && fields.archives) || {});
     if (fields.origin !== undefined) archives = await ownArchives(this.#options, archives, this.previous === undefined);
     const leavesOut = (instance: string): boolean => archives.includes(instance);
-    const copier = new ShardCopier(this.#copies, { ...this.#options, writer: this.#chunkWriter, damaged, leavesOut });
+    const blobs: CopyOptions['blobs'] = {
+      put: (bytes) => this.#chunkWriter.put(bytes),
+      hasAll: (chunks) => damaged.size === 0 || !chunks.some((chunk) => damaged.has(fileOf(chunk))),
+    };
+    const copier = new ShardCopier(this.#copies, { ...this.#options, blobs, scheduled: { everyMs, leavesOut } });
     let copied = await this.#cutAndCopy(copier);
     for (let cuts = 1; cuts < MAX_CUTS && copier.isWorthRetrying; cuts++) {
       await sleep(this.#options, BETWEEN_CUTS_MS);
@@ -181,8 +178,8 @@ export class Series {
   }
 
   /** All pauses of a snapshot together take at most half of the interval, however long the copy takes. */
-  async #cutAndCopy(copier: ShardCopier): Promise<Copied> {
-    const { meta, clock, random, everyMs } = this.#options;
+  async #cutAndCopy(copier: ShardCopier): Promise<StateAtCut> {
+    const { random, everyMs } = this.#options;
     const briefMs = Math.min(PAUSE_LEASE_MS, everyMs / MAX_CUTS / 2);
     const ask: AskNodes = (request) => this.#options.ask({ ...request, briefMs });
     const holder = random.uuid();
@@ -190,17 +187,11 @@ export class Series {
     try {
       await ask({ type: 'pause', holder, compaction: true });
       await copier.prepare(before, newestEnds(await ask({ type: 'ends', holder, internalOnly: false })));
-      const tables = await readTableRows(meta);
-      // the snapshot has all that was acknowledged before this time
-      const takenAt = Math.floor(clock.wall());
-      const cut = await cutLogs(ask, holder, whileHeld(this.#options));
-      const topics = await readTopics(this.#options, before);
-      const rows = await saveRows(meta, async (all) =>
-        this.#pages.putList<SavedRow>(await Array.fromAsync(all), ({ key }) => `row ${key}`),
+      const state = await stateAtCut(this.#options, { ask, holder }, before, async (rows) =>
+        this.#pages.putList<SavedRow>(await Array.fromAsync(rows), ({ key }) => `row ${key}`),
       );
-      rows.push(...(await this.#pages.putList(tables, ({ key }) => `row ${key}`)));
-      await copier.copy(topics, cut, takenAt);
-      return { takenAt, topics, rows };
+      await copier.copy(state.topics, state.cut, state.takenAt);
+      return state;
     } finally {
       await ask({ type: 'resume', holder }).catch(() => {});
     }
@@ -209,7 +200,7 @@ export class Series {
   async #putLists({
     topics,
     rows,
-  }: Copied): Promise<
+  }: StateAtCut): Promise<
     Pick<Taken, 'stale' | 'files' | 'saved'> & Pick<SnapshotManifest, 'topics' | 'topicCount' | 'bytes'>
   > {
     const saved: SavedTopic[] = [];

@@ -1,24 +1,25 @@
 /** What the store has of each shard, and how to bring that up to a new cut. */
 
-import { sleep } from '../../runtime/async/sleep.ts';
-import { settlesWithin } from '../../runtime/async/timeout.ts';
-import { errorMessage } from '../../runtime/error-message.ts';
-import { isStorageError, StorageError } from '../../runtime/errors.ts';
-import { instancesOf } from '../../settings/tiers.ts';
-import { ROUTINE } from '../../shard/upkeep/retention.ts';
-import type { ShardEnd } from '../../storage/snapshot-pause.ts';
-import type { Topic } from '../../topic.ts';
-import { type Cut, isDisturbed, shardKey, snapshotDisturbedError } from '../cut.ts';
-import { fileOf, type SnapshotFolder } from '../folder.ts';
-import type { BlobRef, SavedSegment, SavedShard, SavedTopic } from '../format.ts';
-import { forEachConcurrently } from '../jobs.ts';
-import { indexesOf, isCompacted, type LiveCluster } from '../live-topics.ts';
-import { isRemovedEarly, onlyExpires } from '../removed-early.ts';
-import { type Extent, saveShard } from '../save-shard.ts';
-import { isAlwaysCopied } from './left-out.ts';
-import type { PackWriter } from './packs.ts';
+import { sleep } from '../runtime/async/sleep.ts';
+import { settlesWithin } from '../runtime/async/timeout.ts';
+import { errorMessage } from '../runtime/error-message.ts';
+import { isStorageError, StorageError } from '../runtime/errors.ts';
+import { instancesOf } from '../settings/tiers.ts';
+import { ROUTINE } from '../shard/upkeep/retention.ts';
+import type { Shard } from '../shard.ts';
+import type { ShardEnd } from '../storage/snapshot-pause.ts';
+import type { Topic } from '../topic.ts';
+import { type Cut, isDisturbed, shardKey, snapshotDisturbedError } from './cut.ts';
+import type { SnapshotFolder } from './folder.ts';
+import type { BlobRef, SavedSegment, SavedShard, SavedTopic } from './format.ts';
+import { forEachConcurrently } from './jobs.ts';
+import { indexesOf, isCompacted, type LiveCluster, unlessDeleted, withRetries } from './live-topics.ts';
+import { isRemovedEarly, onlyExpires } from './removed-early.ts';
+import { type Extent, type SaveShardOptions, saveShard } from './save-shard.ts';
+import { isAlwaysCopied } from './scheduled/left-out.ts';
 
 const OPEN_CONCURRENCY = 64;
+/** Each copy holds a chunk twice in memory, plus one read. */
 const COPY_CONCURRENCY = 4;
 const READ_TIMEOUT_MS = 10_000;
 const MAX_SKEW_MS = 10_000;
@@ -34,7 +35,7 @@ export interface ShardCopy {
   savedAt: number;
   /** Differs once there is something to save. */
   version?: string | undefined;
-  /** The segments of a failed attempt that cannot replace `segments`. The next attempt reuses their chunks. */
+  /** Stored segments that cannot replace `segments`, such as a failed attempt's. The next one reuses their chunks. */
   unused?: readonly SavedSegment[] | undefined;
   /** Why it is behind the latest cut. */
   problem?: string | undefined;
@@ -49,10 +50,11 @@ export interface ShardCopy {
 }
 
 export interface CopyOptions extends LiveCluster {
-  readonly everyMs: number;
-  readonly writer: PackWriter;
-  readonly damaged: ReadonlySet<string>;
-  leavesOut(instance: string): boolean;
+  readonly blobs: SaveShardOptions['blobs'];
+  /** Absent for a manual snapshot, which waits for a shard that is moving, and fails if it cannot read one. */
+  readonly scheduled?: { readonly everyMs: number; leavesOut(instance: string): boolean };
+  /** Called for each chunk, and after each shard. */
+  progress?(bytes: number, shards: number): void;
 }
 
 interface Job {
@@ -80,7 +82,11 @@ export async function loadCopies(
   return copies;
 }
 
-/** For one snapshot. A shard that cannot be read keeps its last copy, and gets a `problem`. */
+export function copyOf(copies: ShardCopies, key: string): ShardCopy {
+  return copies.getOrInsert(key, { bounds: { logStart: 0, end: 0, epoch: 0 }, segments: [], savedAt: 0 });
+}
+
+/** For one snapshot. In a scheduled one, a shard that cannot be read keeps its last copy, and gets a `problem`. */
 export class ShardCopier {
   /** Whether another cut is likely to give a better result. */
   isWorthRetrying = false;
@@ -94,7 +100,7 @@ export class ShardCopier {
     this.#options = options;
   }
 
-  /** Opens the shards that are not in `open`, and notes the segments of compacted ones. */
+  /** Opens the shards that are not in `open`, to learn their ends, and notes the segments of compacted ones. */
   async prepare(topics: readonly Topic[], open: Cut): Promise<void> {
     this.isWorthRetrying = false;
     const jobs = this.#jobs(topics).filter((job) => {
@@ -103,42 +109,48 @@ export class ShardCopier {
       this.#beforeCut.set(key, undefined);
       return !open.has(key) || (isCompacted(topic) && !this.#isSaved(job, open.get(key)));
     });
-    await this.#forEach(jobs, OPEN_CONCURRENCY, async ({ topic, index, key }) => {
-      this.#beforeCut.set(key, await this.#inTime(() => this.#options.storage.shard(topic, index).segments()));
+    await this.#forEach(jobs, OPEN_CONCURRENCY, async (job) => {
+      const segments = await this.#ask(job, (shard) => shard.segments());
+      if (isCompacted(job.topic)) this.#beforeCut.set(job.key, segments);
     });
   }
 
   /** @throws the errors of the store */
   async copy(topics: readonly Topic[], cut: Cut, takenAt: number): Promise<void> {
+    const finish = ({ copy }: Job): void => {
+      copy.savedAt = takenAt;
+      this.#options.progress?.(0, 1);
+    };
     const jobs = this.#jobs(topics).filter((job) => {
       if (job.copy.problem !== undefined) return false;
       // a shard that was created during the attempt and was not open at the cut had no records then
       const isNew = !cut.has(job.key) && !this.#beforeCut.has(job.key);
       if (!isNew && !this.#isSaved(job, cut.get(job.key))) return true;
-      job.copy.savedAt = takenAt;
+      finish(job);
       return false;
     });
-    const { clock, everyMs } = this.#options;
-    const spacingMs = Math.min(SPACING_MS, (MAX_SPACING_SHARE * everyMs) / jobs.length);
+    const { clock, scheduled } = this.#options;
+    const spacingMs = Math.min(SPACING_MS, (MAX_SPACING_SHARE * (scheduled?.everyMs ?? 0)) / jobs.length);
     let startAt = Number.NEGATIVE_INFINITY;
     await this.#forEach(jobs, COPY_CONCURRENCY, async (job, signal) => {
       const now = clock.monotonic();
       startAt = Math.max(now, startAt + spacingMs);
       if (startAt - now >= 1) await sleep({ clock, signal }, Math.floor(startAt - now));
       const found = cut.get(job.key);
-      if (found === undefined) throw snapshotDisturbedError('it changed its owner');
+      if (found === undefined) throw snapshotDisturbedError(`${job.topic.name}/${job.index} changed its owner`);
       await this.#save(job, found, signal);
-      job.copy.savedAt = takenAt;
+      finish(job);
     });
   }
 
-  async #save({ topic, index, key, copy }: Job, found: ShardEnd, signal: AbortSignal): Promise<void> {
-    const { storage, writer, leavesOut } = this.#options;
+  async #save(job: Job, found: ShardEnd, signal: AbortSignal): Promise<void> {
+    const { topic, index, key, copy } = job;
+    const { storage, blobs, scheduled, progress } = this.#options;
     const { logStart, end, epoch, openFrom } = found;
     const unchanged = (): Extent[] =>
       copy.segments.map((one) => ({ ...one, state: 'SEALED', bytes: one.chunks.length }));
     const put = (bytes: Uint8Array): Promise<BlobRef> =>
-      writer.put(bytes).catch((cause: unknown) => Promise.reject(new StoreFailure('the store failed', { cause })));
+      blobs.put(bytes).catch((cause: unknown) => Promise.reject(new StoreFailure('the store failed', { cause })));
     const mayLeaveOut = !isAlwaysCopied(topic);
     if (logStart > (copy.cutStart ?? copy.bounds.logStart)) copy.isTrimmed ||= this.#mayBeMistake(topic, copy, found);
     copy.cutStart = logStart;
@@ -153,23 +165,20 @@ export class ShardCopier {
       storage.shard(topic, index),
       { logStart, end, epoch, openFrom },
       {
-        blobs: { put, hasAll: (chunks) => this.#areIntact(chunks) },
+        blobs: { put, hasAll: (chunks) => blobs.hasAll(chunks) },
         earlier: copy.unused ?? copy.segments,
-        beforeCut: isCompacted(topic) ? (this.#beforeCut.get(key) ?? unchanged()) : undefined,
-        scheduled: {
-          leavesOut: (instance) => mayLeaveOut && leavesOut(instance),
-          copied,
-        },
+        beforeCut: this.#beforeCut.get(key) ?? (isCompacted(topic) ? unchanged() : undefined),
+        ...(scheduled && { scheduled: { leavesOut: (name) => mayLeaveOut && scheduled.leavesOut(name), copied } }),
         signal,
-        withRetries: (ask) => this.#inTime(ask),
-        saved: () => {},
+        withRetries: (ask) => this.#ask(job, ask),
+        saved: (bytes) => progress?.(bytes, 0),
       },
     );
     Object.assign(copy, saved, { version: versionOf(topic, found), unused: undefined, hasTimedOut: false });
-    if (saved.bounds.logStart === logStart) return;
+    if (scheduled === undefined || saved.bounds.logStart === logStart) return;
     this.isWorthRetrying = true;
     // its consumer may not have processed those records at the cut
-    if (!mayLeaveOut && (await this.#inTime(() => storage.shard(topic, index).offsets())).logStart > logStart)
+    if (!mayLeaveOut && (await this.#ask(job, (shard) => shard.offsets())).logStart > logStart)
       throw snapshotDisturbedError('records were deleted before they were copied');
   }
 
@@ -186,20 +195,14 @@ export class ShardCopier {
 
   #isSaved({ topic, copy }: Job, found: ShardEnd | undefined): boolean {
     if (found?.chain === undefined || copy.version !== versionOf(topic, found)) return false;
-    return this.#options.damaged.size === 0 || copy.segments.every(({ chunks }) => this.#areIntact(chunks));
-  }
-
-  #areIntact(chunks: readonly BlobRef[]): boolean {
-    return !chunks.some((chunk) => this.#options.damaged.has(fileOf(chunk)));
+    return copy.segments.every(({ chunks }) => this.#options.blobs.hasAll(chunks));
   }
 
   #jobs(topics: readonly Topic[]): Job[] {
     return topics.flatMap((topic) =>
       indexesOf(topic).flatMap((index) => {
         const key = shardKey(topic.id, index);
-        const copy = this.#copies.get(key) ?? { bounds: { logStart: 0, end: 0, epoch: 0 }, segments: [], savedAt: 0 };
-        this.#copies.set(key, copy);
-        return this.#givenUp.has(key) ? [] : { topic, index, key, copy };
+        return this.#givenUp.has(key) ? [] : { topic, index, key, copy: copyOf(this.#copies, key) };
       }),
     );
   }
@@ -219,6 +222,7 @@ export class ShardCopier {
       } catch (error) {
         if (error instanceof StoreFailure) throw error.cause;
         copy.problem = errorMessage(error);
+        if (!this.#options.scheduled) return await unlessDeleted(this.#options, topic.id, () => Promise.reject(error));
         if (isStorageError(error, 'TIMEOUT')) {
           copy.hasTimedOut = true;
           timeouts.set(group, (timeouts.get(group) ?? 0) + 1);
@@ -230,9 +234,12 @@ export class ShardCopier {
     });
   }
 
-  async #inTime<T>(ask: () => Promise<T>): Promise<T> {
+  async #ask<T>({ topic, index }: Job, question: (shard: Shard) => Promise<T>): Promise<T> {
+    const { storage, clock, scheduled } = this.#options;
+    const ask = (): Promise<T> => question(storage.shard(topic, index));
+    if (scheduled === undefined) return await withRetries(this.#options, `${topic.name}/${index}`, ask);
     const asked = ask();
-    if (await settlesWithin(this.#options.clock, READ_TIMEOUT_MS, asked)) return await asked;
+    if (await settlesWithin(clock, READ_TIMEOUT_MS, asked)) return await asked;
     throw new StorageError('TIMEOUT', `no response within ${READ_TIMEOUT_MS / 1000} s`);
   }
 }
