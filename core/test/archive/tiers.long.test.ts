@@ -250,6 +250,19 @@ describe('archive.tiers', () => {
   });
 });
 
+it('a hole in a restored shard expires with the segment before it, and holds back no later one', () => {
+  const segments = [0, 2, 3].map((base) => ({
+    id: `s${base}`,
+    seq: base,
+    base,
+    end: base + 1,
+    appendMaxTs: 100 + base,
+  }));
+  const shard = { shard: 0, epoch: 1, logStart: 0, reserved: 9, nextSeq: 9, segments, replaced: [] };
+  const { rows } = restoredChain(shard, { topicId: 't', shard: 0, elapsedMs: 0, tierOf: () => ({}) });
+  expect(rows.find(({ base }) => base === 1)).toMatchObject({ state: 'LOST', end: 2, appendMaxTs: 100 });
+});
+
 describe('A restore in the middle of a move', () => {
   const tierWith = (instance, ranges) => {
     const segments = ranges.map(([seq, base, end]) => ({ id: `s${seq}`, seq, base, end, epoch: 1 }));

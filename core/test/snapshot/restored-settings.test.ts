@@ -29,3 +29,22 @@ test.each([
     expect([topic.settings.retention.ms, isRetentionWritten(topic)]).toEqual([retention.ms, isWritten]);
   }
 });
+
+test('a restored topic takes no larger messages than its archive does', () => {
+  const archive = { ...DEFAULTS.archive, to: 'cold' };
+  const saved = { name: 't', overrides: {}, settings: { ...DEFAULTS, maxMessageBytes: 3000, archive } };
+  const withArchive = new Map([...engines, ['cold', { capabilities: { maxBatchBytes: 2000 } }]]);
+  expect(restoredOverrides(saved, policy, withArchive)).toMatchObject({
+    maxMessageBytes: 2000,
+    archive: { to: 'cold' },
+  });
+});
+
+test.each([
+  ['directory', 'directory'],
+  ['gone', 'none'],
+])('a table that a rule put in %s is restored to %s, with its other settings', (was, to) => {
+  const table = { every: 5000, schema: 'rows' };
+  const saved = { name: 't', overrides: {}, settings: { ...DEFAULTS, table: { ...table, to: was } } };
+  expect(restoredOverrides(saved, policy, engines).table).toMatchObject({ ...table, to });
+});
