@@ -224,6 +224,10 @@ export interface SegmentInfo {
   readonly appendedAt?: number;
   /** For a local copy of an archived segment: the wall time in ms until which it is kept. */
   readonly keptUntil?: number;
+  /** For a LOST one: it is no segment, but the gap that a restore or recovery has left in the offsets. */
+  readonly isGap?: true;
+  /** @internal See `SegmentRow.leftBy`. */
+  readonly leftBy?: 'archive' | 'snapshot' | 'takeover' | 'recover' | 'disk';
   /** @internal See `SegmentRow.reset`. */
   readonly reset?: readonly number[];
   /** @internal */

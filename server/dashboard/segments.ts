@@ -69,7 +69,7 @@ function SegmentBar({ blocks }: Pick<Shard, 'blocks'>): View {
 }
 
 function countsText(live: number, listed: number): string {
-  const others = ` Also listed: ${count(listed - live)} (local copies of archived segments, and empty, lost or deleted ones).`;
+  const others = ` Also listed: ${count(listed - live)} (local copies of archived segments, gaps, and empty, lost or deleted ones).`;
   return `Segments with records: ${count(live)}.${listed > live ? others : ''}`;
 }
 
@@ -79,8 +79,9 @@ function segmentTable({ segments = [] }: Shard, engines: Engines['engines'], now
     return price && (price * bytes) / BILLED_GB;
   };
   return table(segments, {
-    Engine: ({ instance }) => h(EngineName, { instance }),
-    State: ({ state, keptUntil }) => (keptUntil ? `copy, kept for ${duration(keptUntil - now)}` : state.toLowerCase()),
+    Engine: ({ instance, isGap }) => !isGap && h(EngineName, { instance }),
+    State: ({ state, isGap, keptUntil }) =>
+      keptUntil ? `copy, kept for ${duration(keptUntil - now)}` : isGap ? 'gap' : state.toLowerCase(),
     '#Base': ({ base }) => count(base),
     '#End': ({ end }) => count(end),
     '#Size': ({ bytes }) => size(bytes),

@@ -18,6 +18,8 @@ export class InternalState {
   async write(ports: Ports): Promise<void> {
     await admin(ports, 'POST', 'topics', { name: 'orders' });
     const records = NAMES.map((key) => ({ key, value: key }));
+    // the groups' offsets must name records, or they would be in the gap that a restore leaves
+    await admin(ports, 'POST', 'topics/orders/records', { records });
     const { scheduled } = await admin(ports, 'POST', 'topics/orders/later', { delay: '1d', records });
     this.#delayedIds = scheduled.map(({ id }) => id);
     for (const [offset, name] of NAMES.entries()) {

@@ -56,7 +56,7 @@ export async function placeInShard(topicId: string, listed: ArchivedShard, all: 
       if (range.end > Math.max(range.base, logStart)) parts.push(...(await readParts(found, range)));
     const segments = (await withLaterCommits(found, parts)).map((part, index) => {
       const seq = index === 0 ? found.seq : nextSeq++;
-      const gap = label !== undefined && part.base === base && label.follows < base && { gapFrom: label.follows };
+      const gap = label !== undefined && part.base === base && label.follows < base && gapOf(label);
       return { ...part, ...gap, seq, id: segmentId(topicId, listed.shard, seq) };
     });
     const readTo = Math.max(parts.at(-1)?.end ?? (label ? base : listedEnd), logStart);
@@ -67,6 +67,10 @@ export async function placeInShard(topicId: string, listed: ArchivedShard, all: 
   if (unacknowledged && unacknowledged.committed > end)
     placed.push({ found: unacknowledged, segments: [], lostFrom: end });
   return placed;
+}
+
+function gapOf({ follows, gapLeftBy }: SegmentLabel): Pick<ArchivedSegment, 'gapFrom' | 'gapLeftBy'> {
+  return { gapFrom: follows, ...(gapLeftBy && { gapLeftBy }) };
 }
 
 async function readParts(found: Found, range: Range): Promise<Part[]> {

@@ -79,8 +79,13 @@ export async function locate(
     const place = known.get(row.id) ?? (await placeOf(shelf, row, unreadable));
     if (place === undefined) continue;
     let gapFrom = row.base;
-    for (let base = gaps.get(gapFrom); base !== undefined; base = gaps.get(gapFrom)) gapFrom = base;
-    segments.push({ ...toArchivedSegment(row, place), ...(gapFrom < row.base && { gapFrom }) });
+    for (let gap = gaps.get(gapFrom); gap !== undefined; gap = gaps.get(gapFrom)) gapFrom = gap.base;
+    const gapLeftBy = gaps.get(row.base)?.leftBy;
+    segments.push({
+      ...toArchivedSegment(row, place),
+      ...(gapFrom < row.base && { gapFrom }),
+      ...(gapLeftBy && { gapLeftBy }),
+    });
   }
   return segments;
 }
@@ -101,8 +106,8 @@ async function placeOf(
 
 export interface SealedRows {
   readonly rows: readonly SegmentRow[];
-  /** Maps the end of each offset gap to its base. */
-  readonly gaps: ReadonlyMap<number, number>;
+  /** The offset gaps, by their end. */
+  readonly gaps: ReadonlyMap<number, SegmentRow>;
   /** The shard's open segment, if that is on the instance. */
   readonly open: OpenRow | undefined;
   /** The lowest offset of the moves that wait for the instance's manifest, or infinity. */
@@ -118,7 +123,7 @@ export async function sealedRows(meta: Meta, name: string, instance: string): Pr
   const [topicId = '', shard = ''] = name.split('/');
   for (let attempt = 1; ; attempt++) {
     const chain: SegmentRow[] = [];
-    const gaps = new Map<number, number>();
+    const gaps = new Map<number, SegmentRow>();
     let open: OpenRow | undefined;
     let movedFrom = Number.POSITIVE_INFINITY;
     for await (const { key, value } of rowsOf(meta, chainPrefix(topicId, Number(shard)))) {
@@ -126,7 +131,7 @@ export async function sealedRows(meta: Meta, name: string, instance: string): Pr
       if (row.movedTo === instance) movedFrom = Math.min(movedFrom, row.base);
       chain.push(row);
       if (isOpenOn(row, instance)) open ??= { key, id: row.id, base: row.base };
-      else if (row.state === 'LOST' && row.base < row.end) gaps.set(row.end, row.base);
+      else if (row.state === 'LOST' && row.base < row.end) gaps.set(row.end, row);
     }
     const rows = withKnownOutcomes(chain).filter((row) => isListed(row, instance));
     rows.sort((a, b) => a.base - b.base);

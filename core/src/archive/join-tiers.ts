@@ -1,4 +1,5 @@
 /** Pure functions that join the manifests of several tiers into one log for each shard. */
+import { highestPeak } from '../chain/peak.ts';
 import type { ArchivedSegment, ArchivedShard, ArchivedTopic, ArchiveManifest } from './manifest.ts';
 
 export interface JoinedTopic<Tier> {
@@ -82,6 +83,7 @@ function joinShards(parts: readonly ArchivedShard[], exists: (segment: ArchivedS
       logStart: Math.max(known.logStart, part.logStart),
       ...(expiredTo > 0 && { expiredTo }),
       reserved: Math.max(known.reserved, part.reserved),
+      peak: highestPeak(known.peak, part.peak),
       nextSeq: Math.max(known.nextSeq, part.nextSeq),
       segments: [...known.segments, ...part.segments],
     });

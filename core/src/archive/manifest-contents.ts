@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { type HeadRow, NEW_HEAD } from '../chain/chain.ts';
+import { MIN_PEAK } from '../chain/peak.ts';
 import type { ArchiveShelf } from '../engine.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
@@ -45,8 +46,8 @@ const EMPTY_DIGEST = digestOf([], []);
 
 export class ManifestContents {
   readonly others: OtherInstances;
-  /** The log start offsets of the shards in the last full manifest. */
-  readonly starts: Map<string, number> = new Map();
+  /** The shards' heads as of the last full manifest. */
+  readonly heads: Map<string, Pick<HeadRow, 'logStart' | 'peak'>> = new Map();
   readonly #source: ManifestSource;
 
   constructor(source: ManifestSource) {
@@ -59,11 +60,11 @@ export class ManifestContents {
     const { meta, instance, topics } = this.#source;
     const heads = await headsOf(meta);
     const gathered: ArchivedTopic[] = [];
-    this.starts.clear();
+    this.heads.clear();
     for (const topic of topics()) {
       const shards = shardNamesOf(topic).map((name, shard) => {
         const head = heads.get(name) ?? NEW_HEAD;
-        this.starts.set(name, head.logStart);
+        this.heads.set(name, { logStart: head.logStart, peak: head.peak });
         return archivedShard(shard, head, contentsOf(name));
       });
       const isEmpty = shards.every(({ segments, unsealedFrom }) => segments.length === 0 && unsealedFrom === undefined);
@@ -166,7 +167,8 @@ export function digestOf(
   for (const { name, id, shardCount, settings, annotations = {}, otherInstances = [], shards } of topics) {
     hash.update(JSON.stringify([name, id, shardCount, settings, ...otherInstances]));
     hash.update([getTopicHold({ annotations })?.id, ...Object.keys(annotations)].join());
-    for (const { shard, logStart, segments, unsealedFrom } of shards) {
+    for (const { shard, logStart, segments, unsealedFrom, peak = 0 } of shards) {
+      if (peak > MIN_PEAK) hash.update(`${peak}`);
       hash.update(JSON.stringify([shard, logStart, ...(unsealedFrom === undefined ? [] : [unsealedFrom])]));
       for (const segment of segments) hash.update(JSON.stringify(segment));
     }
@@ -179,7 +181,7 @@ export function shardNamesOf({ id, shards }: Topic): string[] {
 }
 
 function archivedShard(shard: number, head: HeadRow, { segments: all, open }: ShardContents): ArchivedShard {
-  const { epoch, logStart, expiredTo = 0, reserved, nextSeq } = head;
+  const { epoch, logStart, expiredTo = 0, reserved, peak, nextSeq } = head;
   const segments = all.filter(({ end }) => end > logStart);
   return {
     shard,
@@ -187,6 +189,7 @@ function archivedShard(shard: number, head: HeadRow, { segments: all, open }: Sh
     logStart,
     ...(expiredTo > logStart && { expiredTo }),
     reserved,
+    ...(peak !== undefined && { peak }),
     nextSeq,
     segments,
     ...(open && { unsealedFrom: open.base }),

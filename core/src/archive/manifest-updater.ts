@@ -4,6 +4,8 @@
  */
 
 import type { TopicEvent } from '../adapter.ts';
+import type { HeadRow } from '../chain/chain.ts';
+import { hasOutgrown } from '../chain/peak.ts';
 import { type ErrorJson, errorToJson, StorageError } from '../runtime/errors.ts';
 import { splitBySize } from '../runtime/split-by-size.ts';
 import type { Timer } from '../runtime/world.ts';
@@ -124,9 +126,14 @@ export class ManifestUpdater {
     this.#additions.movedIn(shard, revision, topic, firstAppendAt);
   }
 
-  /** Call when a shard's log start has moved, possibly into the middle of a segment. */
-  trimmed(shard: string, logStart: number): void {
-    if (this.shards.has(shard) && this.#contents.starts.get(shard) !== logStart) this.#topicsChanged = true;
+  /** The log start may have moved into the middle of a segment. A restore needs the peak even without a segment. */
+  headChanged(shard: string, { logStart, peak }: HeadRow, topic: Topic | undefined): void {
+    const listed = this.#contents.heads.get(shard);
+    const hasSegments = this.shards.has(shard);
+    const isListed =
+      hasSegments || (topic !== undefined && instancesOf(topic.settings).includes(this.#options.instance));
+    if ((hasSegments && listed?.logStart !== logStart) || (isListed && hasOutgrown(peak, listed?.peak)))
+      this.#topicsChanged = true;
   }
 
   /** Call when changes may have been missed. */

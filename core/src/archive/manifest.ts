@@ -6,7 +6,7 @@
 
 import { crc32c } from '@node-rs/crc32';
 import type { AbortedTransaction } from '../batch/transactions/aborted.ts';
-import type { EpochStart, SegmentRow } from '../chain/chain.ts';
+import type { EpochStart, Procedure, SegmentRow } from '../chain/chain.ts';
 import type { ArchivePlace } from '../engine.ts';
 import { StorageError } from '../runtime/errors.ts';
 import { splitBySize } from '../runtime/split-by-size.ts';
@@ -73,6 +73,8 @@ export interface ArchivedShard {
   readonly expiredTo?: number;
   /** Every offset ever assigned was below this. */
   readonly reserved: number;
+  /** See `HeadRow.peak`. */
+  readonly peak?: number | undefined;
   readonly nextSeq: number;
   /** The segments on this instance, in offset order. */
   readonly segments: readonly ArchivedSegment[];
@@ -95,6 +97,8 @@ export interface ArchivedSegment
   readonly reset?: readonly number[];
   /** The log had no records from this offset up to `base`, because they had been lost or skipped. */
   readonly gapFrom?: number;
+  /** With `gapFrom`, if a restore or recovery has skipped the offsets before `base`. */
+  readonly gapLeftBy?: Procedure;
   readonly place: ArchivePlace;
 }
 

@@ -371,7 +371,9 @@ export class Manifests {
   #headChanged(event: MetaEvent): void {
     if (event.type !== 'put') return;
     const { key, value } = event;
-    const { logStart } = headCodec.decode(value, key);
-    for (const updater of this.#updaters.values()) updater.trimmed(shardNameOf(key), logStart);
+    const head = headCodec.decode(value, key);
+    const [, topicId = ''] = key.split('/');
+    const topic = this.#options.table.byId(topicId)?.topic;
+    for (const updater of this.#updaters.values()) updater.headChanged(shardNameOf(key), head, topic);
   }
 }

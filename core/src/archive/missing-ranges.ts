@@ -1,5 +1,5 @@
 /** Finds the records that a log is known to have had, but that no store can supply. Pure. */
-import { followsRestore } from '../recovery/stored/unmarked-skips.ts';
+import { followsRestore } from '../chain/stored/unmarked-skips.ts';
 import { joinTiers, tierLookup } from './join-tiers.ts';
 import type { ArchivedSegment, ArchiveManifest } from './manifest.ts';
 

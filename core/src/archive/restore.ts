@@ -163,13 +163,14 @@ async function restoreManifests(options: RestoreOptions): Promise<RestoreReport>
   const topics: RestoredTopic[] = [];
   for (const { topic, newest } of joined) {
     options.progress?.('topics', topics.length, joined.length);
-    const elapsedMs = options.clock.wall() - newest.manifest.writtenAt;
+    const now = options.clock.wall();
+    const elapsedMs = now - newest.manifest.writtenAt;
     const settings = settingsFor(topic, newest.instance, options);
     const chains = Array.from({ length: topic.shardCount }, (_, shard) => {
       const found = topic.shards.find((candidate) => candidate.shard === shard);
       const { segments, ...findings } = (found && hidden.get(found)) ?? { segments: [] };
       const whole = found && { ...found, segments };
-      const chain = restoredChain(whole, { topicId: topic.id, shard, elapsedMs, engine: settings.engine, tierOf });
+      const chain = restoredChain(whole, { topicId: topic.id, shard, now, elapsedMs, engine: settings.engine, tierOf });
       return { ...chain, ...findings };
     });
     const changed = changedSettings(topic.settings, settings);

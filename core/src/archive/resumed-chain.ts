@@ -1,12 +1,14 @@
 /** Updates a backup's chain from manifests that were written later. For an archive restore it starts empty. Pure. */
 
 import { firstOverlap, type HeadRow, isUnsealed, liveSegments, type SegmentRow } from '../chain/chain.ts';
+import { highestPeak } from '../chain/peak.ts';
 import { type ChainPlan, gapRow } from '../recovery/chain-plan.ts';
+import { gapMarkBefore } from './gap-marks.ts';
 import type { ArchivedShard } from './manifest.ts';
 
 export interface ResumedChainOptions {
   readonly topicId: string;
-  readonly archived: Omit<ArchivedShard, 'segments'>;
+  readonly archived: ArchivedShard;
   /** In offset order. Each has all records of the rows that it overlaps. */
   readonly listed: readonly SegmentRow[];
   /** The rows whose records the original has deleted. */
@@ -41,7 +43,9 @@ export function resumedChain(
   let nextSeq = Math.max(before.nextSeq, archived.nextSeq);
   const gaps = chain.flatMap((row, at) => {
     const end = chain[at + 1]?.base ?? row.end;
-    return row.end < 0 || end <= row.end ? [] : gapRow(ref, nextSeq++, row, end);
+    if (row.end < 0 || end <= row.end) return [];
+    const next = archived.segments.find(({ base }) => base === end);
+    return { ...gapRow(ref, nextSeq++, row, end), ...gapMarkBefore(next, row.end) };
   });
   const start = chain[0]?.base ?? 0;
   const head = {
@@ -49,6 +53,7 @@ export function resumedChain(
     nextSeq,
     epoch: Math.max(before.epoch, archived.epoch),
     reserved: Math.max(before.reserved, archived.reserved),
+    peak: highestPeak(before.peak, archived.peak),
     // the original's deletions are repeated only if they take none of the backup's records
     logStart: Math.max(before.logStart, start, start >= knownEnd && start === added[0]?.base ? archived.logStart : 0),
   };

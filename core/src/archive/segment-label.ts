@@ -1,5 +1,5 @@
 /** What an engine stores with a segment's first append, so that a restore can place it without a manifest. */
-import { headCodec, headKey } from '../chain/chain.ts';
+import { headCodec, headKey, type Procedure } from '../chain/chain.ts';
 import type { Meta } from '../meta/port.ts';
 import type { Clock } from '../runtime/world.ts';
 import type { ChainView } from '../shard/chain-view.ts';
@@ -18,6 +18,8 @@ export interface SegmentLabel {
   readonly follows: number;
   /** The offsets since then were skipped, not lost. */
   readonly isSkipped?: true;
+  /** See `ArchivedSegment.gapLeftBy`. */
+  readonly gapLeftBy?: Procedure | undefined;
 }
 
 export async function segmentLabel(
@@ -39,6 +41,7 @@ export async function segmentLabel(
     logStart: head === undefined ? 0 : headCodec.decode(head.value, head.key).logStart,
     follows: gaps[0]?.base ?? committed,
     ...(gaps.length > 0 && gaps.every(({ skipped }) => skipped) && { isSkipped: true }),
+    gapLeftBy: gaps.at(-1)?.leftBy,
   };
   return JSON.stringify(label);
 }

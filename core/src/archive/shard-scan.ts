@@ -7,8 +7,9 @@ import {
   linkedCommitOf,
   transactionOf,
 } from '../batch/transactions/control-batch.ts';
-import { followsRestore } from '../recovery/stored/unmarked-skips.ts';
+import { followsRestore } from '../chain/stored/unmarked-skips.ts';
 import { PRODUCER_IDLE_MS } from '../shard/state/producers.ts';
+import { gapMarkBefore } from './gap-marks.ts';
 import type { ArchivedSegment, ArchivedShard } from './manifest.ts';
 import type { SegmentScanner } from './segment-scanner.ts';
 
@@ -50,7 +51,10 @@ export class ShardScan {
     this.holes = segments.flatMap((segment, at) => {
       const before = segments[at - 1];
       const base = before?.end ?? logStart;
-      return base < segment.base && !(before && followsRestore(before, segment)) ? { base, end: segment.base } : [];
+      // a restore has hidden the partial transactions at its gap, which the other procedures cannot do
+      const { leftBy } = gapMarkBefore(segment, base);
+      const isRestored = leftBy === 'archive' || leftBy === 'snapshot' || (before && followsRestore(before, segment));
+      return base < segment.base && !isRestored ? { base, end: segment.base } : [];
     });
     const tail = { base: segments.at(-1)?.end ?? logStart, end: shard.listedEnd ?? 0 };
     this.lostTail = tail.base < tail.end ? tail : undefined;

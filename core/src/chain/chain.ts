@@ -14,6 +14,7 @@ import { hasLinks } from '../batch/transactions/control-batch.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { countWhile } from '../runtime/search.ts';
 import type { SegmentInfo } from '../shard.ts';
+import { isUnmarkedSkip } from './stored/unmarked-skips.ts';
 
 export interface HeadRow {
   readonly epoch: number;
@@ -23,6 +24,8 @@ export interface HeadRow {
   readonly expiredTo?: number;
   /** Every offset ever assigned is below this. */
   readonly reserved: number;
+  /** The most offsets that the shard has assigned in one minute. Absent if that was never measured. */
+  readonly peak?: number | undefined;
   /** The sequence number of the next segment. Ids are never reused. */
   readonly nextSeq: number;
   /** Wall time of the oldest trim whose records may still be in a segment of the chain. */
@@ -51,7 +54,10 @@ export interface MirrorHead {
   readonly sourceStart?: number;
 }
 
-export const NEW_HEAD: HeadRow = { epoch: 0, owner: 0, logStart: 0, reserved: 0, nextSeq: 1 };
+export const NEW_HEAD: HeadRow = { epoch: 0, owner: 0, logStart: 0, reserved: 0, peak: 0, nextSeq: 1 };
+
+/** The ways to continue after lost history. */
+export type Procedure = NonNullable<SegmentInfo['leftBy']>;
 
 export interface SegmentRow {
   readonly seq: number;
@@ -98,6 +104,8 @@ export interface SegmentRow {
   readonly movedTo?: string;
   /** For a LOST segment: a restore skipped these offsets. Producers and open transactions continue after them. */
   readonly skipped?: true;
+  /** For a LOST segment: it is the gap that this procedure left, so that no offset is used twice. */
+  readonly leftBy?: Procedure;
   /** For a LOST segment: it had been sealed, so `aborted` and `uncommitted` stand in for its markers. */
   readonly hasOutcomes?: true;
   /** The segment was archived because of its age. It moves back when the topic is no longer archived. */
@@ -137,6 +145,7 @@ export const headCodec: RowCodec<HeadRow> = rowCodec<HeadRow>('H', 1, (json) => 
   logStart: requireInteger(json, 'logStart'),
   reserved: requireInteger(json, 'reserved'),
   nextSeq: requireInteger(json, 'nextSeq'),
+  ...(json.peak !== undefined && { peak: requireInteger(json, 'peak') }),
   ...(json.expiredTo !== undefined && { expiredTo: requireInteger(json, 'expiredTo') }),
   ...(json.trimmedAt !== undefined && { trimmedAt: requireInteger(json, 'trimmedAt') }),
   ...(typeof json.trims === 'object' && { trims: json.trims as NonNullable<HeadRow['trims']> }), // only `trimTo` writes it
@@ -315,7 +324,12 @@ export function lostRow(row: SegmentRow): SegmentRow {
   return { ...row, state: 'LOST', ...(isUnsealed(row) ? { end: -1 } : { hasOutcomes: true }) };
 }
 
-export function segmentInfoOf(row: SegmentRow): SegmentInfo {
+/** Whether the row is the gap that a restore or recovery left, not a segment that was lost. `epoch` is the shard's. */
+export function isGap(row: SegmentRow, epoch: number): boolean {
+  return row.state === 'LOST' && (row.leftBy !== undefined || row.skipped === true || isUnmarkedSkip(row, epoch));
+}
+
+export function segmentInfoOf(row: SegmentRow, epoch: number): SegmentInfo {
   return {
     id: row.id,
     instance: row.instance,
@@ -326,6 +340,8 @@ export function segmentInfoOf(row: SegmentRow): SegmentInfo {
     bytes: row.bytes,
     ...(row.reset && { reset: row.reset }),
     ...(row.skipped && { skipped: true }),
+    ...(isGap(row, epoch) && { isGap: true }),
+    ...(row.leftBy && { leftBy: row.leftBy }),
     ...(row.hasOutcomes && { outcomes: { aborted: row.aborted ?? [], uncommitted: row.uncommitted ?? [] } }),
     ...(row.movedTo !== undefined && { movedTo: row.movedTo }),
     ...(row.appendMaxTs > 0 && { appendedAt: row.appendMaxTs }),

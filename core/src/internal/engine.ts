@@ -19,6 +19,6 @@ export { recordedEngine } from '../guard/incarnation.ts';
 export type { LeasedStore } from '../guard/lease/lease-values.ts';
 export { runningOwner } from '../guard/lease/owner-check.ts';
 export { StoreLease } from '../guard/lease/store-lease.ts';
-export { type LeaseContext, StoreLeases } from '../guard/lease/store-leases.ts';
+export { type LeaseContext, StoreLeases, type TakenBackup } from '../guard/lease/store-leases.ts';
 export { builtInUse, isReservedName, type PluginKind } from '../guard/plugin/names.ts';
 export { metaOfInstance, scopedMeta } from '../guard/scoped-meta.ts';

@@ -24,21 +24,35 @@ export function gapRow(
   return { ...gapAfter(before, { seq, id: segmentId(topicId, shard, seq) }), end };
 }
 
+export interface SkipOptions {
+  /** The wall time. The gap expires as if it were written then, so that readers have time to pass it. */
+  readonly now: number;
+  /** For a mirror, whose offsets are those of its source. */
+  readonly keepsOffsets?: boolean | undefined;
+}
+
 /**
  * Moves a chain beyond the lost history.
- * @param keepsOffsets for a mirror, whose offsets are those of its source
  * @returns the new head, and the gap as the only row
  */
-export function planSkip({ head, rows, ...ref }: ChainPlan, skips: Skips, keepsOffsets = false): ChainPlan {
+export function planSkip(
+  { head, rows, ...ref }: ChainPlan,
+  skips: Skips,
+  { now, keepsOffsets }: SkipOptions,
+): ChainPlan {
   const skipped = { ...head, epoch: head.epoch + skips.epochs, nextSeq: head.nextSeq + skips.segments };
   if (keepsOffsets) return { ...ref, head: skipped, rows: [] };
-  const reserved = offsetAfter(head.reserved, skips);
+  const reserved = offsetAfter(head.reserved, head.peak, skips);
   const live = liveSegments(rows);
-  const last = live.at(-1);
-  if (last === undefined) return { ...ref, head: { ...skipped, reserved, logStart: reserved }, rows: [] };
+  // an empty shard gets a gap too, because a reader at its start must not find its offset out of range
+  const last = live.at(-1) ?? { instance: '', incarnation: '', epoch: head.epoch };
   const known = live.reduce((highest, { end }) => Math.max(highest, end), -1);
   // recovery finds the end of an open segment, and extends the gap from there to the reserved offset
   const [base, end] = live.some(isUnsealed) ? [-1, -1] : [known < 0 ? head.logStart : known, reserved];
-  const gap = gapRow(ref, head.nextSeq, { ...last, end: base }, end);
-  return { ...ref, head: { ...skipped, reserved, nextSeq: skipped.nextSeq + 1 }, rows: [gap] };
+  const gap = gapRow(ref, head.nextSeq, { ...last, appendMaxTs: Math.floor(now), end: base }, end);
+  return {
+    ...ref,
+    head: { ...skipped, reserved, nextSeq: skipped.nextSeq + 1 },
+    rows: [{ ...gap, leftBy: skips.procedure }],
+  };
 }

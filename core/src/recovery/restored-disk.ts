@@ -80,14 +80,14 @@ export async function addGaps(disk: GapWriter, isOnDisk: (row: SegmentRow) => bo
   return added.filter(Boolean).length;
 }
 
-async function addGap(target: MetaWriter, { topicId, shard, open }: OpenShard): Promise<boolean> {
+async function addGap(target: GapWriter, { topicId, shard, open }: OpenShard): Promise<boolean> {
   const { meta } = target;
   // a guard fails only if another node has changed the shard meanwhile
   for (;;) {
     const [found, live] = await Promise.all([meta.get(headKey(topicId, shard)), meta.get(liveKey(topicId))]);
     if (found === undefined || live === undefined) return false;
     const head = headCodec.decode(found.value, found.key);
-    const plan = planSkip({ topicId, shard, head, rows: [open] }, skipsFor('disk'));
+    const plan = planSkip({ topicId, shard, head, rows: [open] }, skipsFor('disk'), { now: target.clock.wall() });
     const guards = [found, live].map(({ key, revision }) => ({ key, revision }));
     if (await writeChain(target, plan, { guards })) return true;
   }

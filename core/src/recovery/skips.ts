@@ -3,11 +3,15 @@
  * history assigned, so none of it may be assigned again. docs/decisions/112-lost-history.md explains the sizes.
  */
 import { MAX_OFFSET } from '../batch/check.ts';
+import type { Procedure } from '../chain/chain.ts';
+import { MIN_PEAK, PEAK_WINDOW_MS } from '../chain/peak.ts';
 
 export interface Skips {
+  readonly procedure: Procedure;
+  /** Every shard skips these, and more for its rate: see {@link offsetAfter}. */
   readonly offsets: number;
-  /** The next offset is rounded up to a multiple of this. */
-  readonly offsetStep: number;
+  /** How long the lost history may have lasted. */
+  readonly ms: number;
   readonly epochs: number;
   readonly segments: number;
   readonly producerIds: number;
@@ -17,39 +21,29 @@ export interface Skips {
   readonly nodeIds: number;
 }
 
-/** `rewind` is the restore of a manual snapshot by its name alone. */
-export type Procedure = 'archive' | 'snapshot' | 'rewind' | 'takeover' | 'recover' | 'disk';
-
-/** Stored chains have these two sizes, and stored/unmarked-skips.ts recognizes them. */
-export const RESTORE_OFFSET_STEP: number = 2 ** 20;
-export const RESTORE_EPOCHS = 10_000;
-/** An upper bound on a shard's append rate. */
-const MAX_OFFSETS_PER_MS = 1000;
+/** {@link historyOfEpoch} relies on stored chains having this size. */
+const RESTORE_EPOCHS = 10_000;
+/** For a load that began after the backup. */
+const MIN_OFFSETS = 500_000;
+/** How many times faster than its peak a shard may have been. */
+const RATE_MARGIN = 4;
+/** With the margin, a million offsets per second. */
+const MAX_ASSUMED_PEAK = 15_000_000;
+/** If the time of the last known state is unknown. */
+const UNBOUNDED_OFFSETS = 2 ** 40;
 
 export interface LostHistory {
   /** More than 1 if it includes earlier skips. */
   readonly times?: number;
-  /** How long it may have lasted. */
+  /** How long it may have lasted. Infinite if that is unknown. */
   readonly ms?: number;
 }
 
 export function skipsFor(procedure: Procedure, { times = 1, ms = 0 }: LostHistory = {}): Skips {
-  const none = { offsets: 0, offsetStep: 1, epochs: 0, segments: 0, producerIds: 0, schemaIds: 0, nodeIds: 0 };
-  const ids = { ...none, producerIds: times * 10 ** 9, schemaIds: times * 100_000 };
-  const restore = {
-    ...ids,
-    offsets: Math.max(RESTORE_OFFSET_STEP, ms * MAX_OFFSETS_PER_MS),
-    offsetStep: RESTORE_OFFSET_STEP,
-    epochs: times * RESTORE_EPOCHS,
-    segments: 2 ** 20,
-  };
-  const lostCommits = {
-    ...ids,
-    offsets: times * 2 ** 40,
-    epochs: times * 2 ** 20,
-    segments: times * 10 ** 6,
-    nodeIds: times * 10 ** 6,
-  };
+  const none = { offsets: 0, epochs: 0, segments: 0, producerIds: 0, schemaIds: 0, nodeIds: 0 };
+  const ids = { ...none, offsets: times * MIN_OFFSETS, producerIds: times * 10 ** 9, schemaIds: times * 100_000 };
+  const restore = { ...ids, epochs: times * RESTORE_EPOCHS, segments: 2 ** 20 };
+  const lostCommits = { ...ids, epochs: times * 2 ** 20, segments: times * 10 ** 6, nodeIds: times * 10 ** 6 };
   const table = {
     archive: restore,
     // these grow with time, so that two restores of one snapshot share none
@@ -59,22 +53,28 @@ export function skipsFor(procedure: Procedure, { times = 1, ms = 0 }: LostHistor
       producerIds: restore.producerIds + ms,
       schemaIds: restore.schemaIds + Math.round(ms / 1000),
     },
-    rewind: { ...none, epochs: restore.epochs, producerIds: restore.producerIds },
     // no store shows the producer ids, so it must not land where a recovery after the backup has
     takeover: { ...lostCommits, producerIds: times * 13 * 10 ** 8 },
     recover: lostCommits,
     // Meta is complete, so the gap ends at the offset that the shard had reserved
-    disk: none,
+    disk: { ...none, epochs: restore.epochs },
   };
-  return { ...table[procedure], needsProducerRange: procedure === 'archive' };
+  return { ...table[procedure], procedure, ms: Math.max(0, ms), needsProducerRange: procedure === 'archive' };
 }
 
-/** A number that each procedure raises, except for a restored disk. `epoch` is a shard's. */
+/** A number that each procedure raises. `epoch` is a shard's. */
 export function historyOfEpoch(epoch: number): number {
   return Math.floor(epoch / RESTORE_EPOCHS);
 }
 
-/** An offset above all that a shard can have assigned since it ended at `end`. */
-export function offsetAfter(end: number, { offsets, offsetStep }: Skips): number {
-  return Math.min(Math.ceil((end + offsets) / offsetStep) * offsetStep, MAX_OFFSET);
+/**
+ * An offset above all that a shard can have assigned since it ended at `end`. It grows steadily with time, so that a
+ * second restore of one backup also passes what the first has assigned.
+ * @param peak if it was never measured, the shard may have assigned all its offsets in one minute
+ */
+export function offsetAfter(end: number, peak: number | undefined, { offsets, ms }: Skips): number {
+  if (offsets === 0) return end;
+  const perMinute = RATE_MARGIN * Math.max(MIN_PEAK, peak ?? Math.min(end, MAX_ASSUMED_PEAK));
+  const forRate = Number.isFinite(ms) ? Math.ceil(perMinute * (1 + ms / PEAK_WINDOW_MS)) : UNBOUNDED_OFFSETS;
+  return Math.min(end + offsets + forRate, MAX_OFFSET);
 }

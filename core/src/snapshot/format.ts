@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto';
 import type { GapOutcomes } from '../batch/transactions/aborted.ts';
 import type { MirrorRow, Promoted } from '../broker/mirrored.ts';
+import type { Procedure } from '../chain/chain.ts';
 import { FIRST_FORMAT, refuseHigherFormat } from '../membership/format.ts';
 import { RobustError, StorageError } from '../runtime/errors.ts';
 import type { Lowered } from '../settings/deletes-more.ts';
@@ -103,6 +104,8 @@ export interface SavedShard {
   readonly logStart: number;
   readonly end: number;
   readonly epoch: number;
+  /** See `HeadRow.peak`. */
+  readonly peak?: number | undefined;
   /** The first offset of the oldest open transaction, if any. */
   readonly openFrom?: number | undefined;
   /** The shard could not be read, and is saved as of this wall time; 0: not at all. */
@@ -122,6 +125,8 @@ export interface SavedSegment {
   readonly lost?: true;
   /** See `SegmentRow.skipped`. */
   readonly skipped?: true;
+  /** See `SegmentRow.leftBy`. */
+  readonly leftBy?: Procedure;
   /** See `SegmentRow.hasOutcomes`. */
   readonly outcomes?: GapOutcomes;
   /** It stands for a range of offsets that an archive lists, and has no chunks. */
@@ -243,7 +248,7 @@ export const TOPIC_SHAPE: Shape<SavedTopic> = {
   id: matches(/^[0-9a-f-]{36}$/),
   overrides: isObject,
   settings: hasShape({ engine: isText, archive: hasShape({ to: isText }) }),
-  shards: listOf({ logStart: isCount, end: isCount, epoch: isCount }),
+  shards: listOf({ logStart: isCount, end: isCount, epoch: isCount, peak: optional(isCount) }),
   segments: listOf(BLOB_SHAPE),
 };
 

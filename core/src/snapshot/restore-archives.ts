@@ -74,7 +74,7 @@ export interface PlannedShard extends ShardPlan {
 /** A manifest is dated before its contents are collected. */
 const MAX_LISTING_MS = 60_000;
 const KEEP_SOURCES_MS = 600_000;
-const UNUSED_SHARD: SavedShard = { logStart: 0, end: 0, epoch: 0 };
+const UNUSED_SHARD: SavedShard = { logStart: 0, end: 0, epoch: 0, peak: 0 };
 
 export class RestoreArchives implements PartSources {
   readonly tiers: readonly ArchiveTier[];

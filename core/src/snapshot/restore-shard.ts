@@ -3,6 +3,7 @@
  * recovery.
  */
 
+import { gapMarkBefore } from '../archive/gap-marks.ts';
 import type { ArchivedSegment } from '../archive/manifest.ts';
 import { checkBatch, forEachBatch } from '../batch/check.ts';
 import { isControl, nextOffset, patchOffsetAndEpoch } from '../batch/header.ts';
@@ -10,6 +11,7 @@ import { decodeRecords } from '../batch/records.ts';
 import { encodeBatch } from '../batch/records-encode.ts';
 import type { GapOutcomes } from '../batch/transactions/aborted.ts';
 import { type EpochStart, type SegmentRow, SegmentStats } from '../chain/chain.ts';
+import { highestPeak } from '../chain/peak.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import { resetRow, resetState } from '../mirror/reset.ts';
 import { type ChainPlan, gapRow } from '../recovery/chain-plan.ts';
@@ -25,6 +27,7 @@ import type { Topic } from '../topic.ts';
 import { ArchivedParts } from './archived-parts.ts';
 import type { SnapshotFolder } from './folder.ts';
 import { type SavedSegment, snapshotDamagedError } from './format.ts';
+import type { LastSeen } from './last-seen.ts';
 import type { PartSources, PlannedShard } from './restore-archives.ts';
 import type { Part } from './restore-plan.ts';
 
@@ -38,6 +41,8 @@ export interface RestoreShardOptions {
   readonly abortsOpen?: boolean;
   /** Continues above all offsets that the old cluster may have assigned. */
   readonly skipsOffsets: boolean;
+  /** The snapshot's own state of the shard, unless a later one is known. */
+  readonly lastSeen?: LastSeen | undefined;
   readonly topic: Topic;
   readonly index: number;
   readonly firstSeq: number;
@@ -69,8 +74,9 @@ export async function restoreShard(plan: PlannedShard, options: RestoreShardOpti
   );
   // the coordinators may have ended the transactions that are open in a stale shard, so nobody would end them again
   const skipped = bounds.staleSince === undefined && !options.abortsOpen && ({ skipped: true } as const);
-  const fillTo = (end: number, like: Part): void => {
-    const { skipped: _, outcomes: __, ...gap } = like;
+  const fillTo = (end: number, like: Part, mark = gapMarkBefore(like.source, chain.end)): void => {
+    const { skipped: _, outcomes: __, leftBy: ___, ...unmarked } = like;
+    const gap = { ...unmarked, ...mark };
     if (chain.end < Math.min(end, bounds.end))
       chain.addGap({ ...gap, base: chain.end, end: Math.min(end, bounds.end) });
     if (chain.end < end) chain.addGap({ ...gap, ...skipped, base: chain.end, end });
@@ -96,14 +102,22 @@ export async function restoreShard(plan: PlannedShard, options: RestoreShardOpti
   const last = parts.at(-1) ?? empty;
   fillTo(bounds.end, last);
   await chain.addAmendments(last);
-  if (options.skipsOffsets)
-    fillTo(offsetAfter(Math.max(chain.end, listed.reserved), skips), { ...empty, epoch: last.epoch });
+  const { now, elapsedMs, lastSeen: seen = { ...bounds, at: bounds.staleSince ?? now - elapsedMs } } = options;
+  // a shard that no archive lists has the peak of a new head, which says nothing
+  const peak = highestPeak(seen.peak, listed.reserved > 0 ? listed.peak : undefined);
+  if (options.skipsOffsets) {
+    // a shard that no snapshot could read may have any end
+    const ms = seen.at === 0 ? Number.POSITIVE_INFINITY : Math.max(0, now - seen.at);
+    const next = offsetAfter(Math.max(chain.end, listed.reserved, seen.end), peak, { ...skips, ms });
+    fillTo(next, { ...empty, epoch: last.epoch }, { leftBy: skips.procedure });
+  }
   const epoch = parts.reduce((highest, part) => Math.max(highest, part.epoch), Math.max(bounds.epoch, listed.epoch));
   const head = {
     epoch: epoch + skips.epochs,
     owner: 0,
     logStart,
     reserved: chain.end,
+    peak,
     nextSeq: options.firstSeq + chain.rows.length,
   };
   return { topicId: topic.id, shard, head, rows: chain.rows };
@@ -137,11 +151,12 @@ class Chain {
 
   /** Without its outcomes, transactions that are open before the gap count as aborted and block no reader. */
   addGap(segment: SavedSegment): void {
-    const { skipped, outcomes } = segment;
+    const { skipped, leftBy, outcomes } = segment;
     const openFrom = outcomes?.uncommitted[0]?.first;
     this.rows.push({
       ...this.#row(segment),
       ...(skipped && { skipped }),
+      ...(leftBy && { leftBy }),
       ...(outcomes && { ...outcomes, hasOutcomes: true }),
       ...(openFrom !== undefined && { openFrom }),
     });

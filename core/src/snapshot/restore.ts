@@ -26,9 +26,11 @@ import { policyFor, type TopicPolicy } from '../settings/policy.ts';
 import { TABLE_ROWS, tableSettingsOf } from '../settings/tables/settings.ts';
 import { isArchiveTier } from '../settings/tiers.ts';
 import { topicCodec, topicKey, topicOf } from '../topics/table.ts';
+import { shardKey } from './cut.ts';
 import type { SnapshotFolder } from './folder.ts';
 import { ROW_SHAPE, type SavedRow, type SavedTopic, type SnapshotManifest } from './format.ts';
 import { forEachConcurrently } from './jobs.ts';
+import { type LastSeen, lastSeenShards } from './last-seen.ts';
 import { isSavedRow } from './meta-rows.ts';
 import { nextOrigin } from './origin.ts';
 import { originRow } from './origin-row.ts';
@@ -116,10 +118,11 @@ async function restoreAll(options: RestoreSnapshotOptions): Promise<TopicRestore
   const schemas = await readSchemas(continuation?.takesOver ? archives.tiers : [], manifest.takenAt - CLOCK_SKEW_MS);
   const { gaps, ...origin } = await nextOrigin(options, continuation?.takesOver === true);
   const skips = (): Skips =>
-    skipsFor(continuation ? 'snapshot' : 'rewind', {
+    skipsFor('snapshot', {
       times: gaps,
       ms: Math.max(0, Math.floor(clock.wall()) - origin.since),
     });
+  const lastSeen = await lastSeenShards(options, clock.wall());
   const { engines, tries } = await begin(options, archives);
   let bytes = 0;
   const restored = (more: number): void => {
@@ -134,6 +137,7 @@ async function restoreAll(options: RestoreSnapshotOptions): Promise<TopicRestore
     tries,
     restored,
     skips,
+    lastSeen,
     policy: policyFor(options.policy, engines),
   };
   const topics: TopicRestored[] = [];
@@ -192,6 +196,7 @@ interface RestoreContext extends RestoreSnapshotOptions, RestoreAttempt {
   restored(bytes: number): void;
   /** They grow with time, because the old cluster may still be running. */
   skips(): Skips;
+  readonly lastSeen: ReadonlyMap<string, LastSeen>;
 }
 
 async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<TopicRestored> {
@@ -238,10 +243,7 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
   const now = Math.floor(clock.wall());
   const elapsedMs = Math.max(0, now - manifest.takenAt);
   // a mirror's offsets are those of its source
-  const skipsOffsets =
-    parts.continuation !== undefined &&
-    (!topic.internal || WITH_VISIBLE_OFFSETS.includes(name)) &&
-    mirror === undefined;
+  const skipsOffsets = (!topic.internal || WITH_VISIBLE_OFFSETS.includes(name)) && mirror === undefined;
   await forEachConcurrently([...plans.entries()], SHARD_CONCURRENCY, parts, async ([index, plan], signal) => {
     const { bounds, listed } = plan;
     if (bounds.end === 0 && bounds.epoch === 0 && !skipsOffsets) return; // the shard was never used
@@ -251,6 +253,7 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
       folder,
       archives,
       skipsOffsets,
+      lastSeen: parts.lastSeen.get(shardKey(id, index)),
       topic,
       index,
       firstSeq: (archives.tiers.length > 0 ? listed.nextSeq + skips.segments : 1) + tries * SEQS_PER_ATTEMPT,

@@ -93,7 +93,7 @@ export async function saveShard(shard: Shard, cut: SavedShard, options: SaveShar
     const lost = state === 'LOST' ? ({ lost: true, ...(rest.skipped && { skipped: true }) } as const) : {};
     const reset = rest.reset !== undefined && rest.end === end ? { reset: rest.reset } : {};
     const outcomes = rest.outcomes !== undefined && rest.end === end ? { outcomes: rest.outcomes } : {};
-    segments.push({ ...fields, ...lost, ...reset, ...outcomes, chunks });
+    segments.push({ ...fields, ...lost, ...(rest.leftBy && { leftBy: rest.leftBy }), ...reset, ...outcomes, chunks });
   }
   scheduled?.copied(segments);
   if (options.beforeCut !== undefined || shard.topic.settings.cleanup !== 'delete')

@@ -146,7 +146,7 @@ export class ShardCopier {
   async #save(job: Job, found: ShardEnd, signal: AbortSignal): Promise<void> {
     const { topic, index, key, copy } = job;
     const { storage, blobs, scheduled, progress } = this.#options;
-    const { logStart, end, epoch, openFrom } = found;
+    const { logStart, end, epoch, peak, openFrom } = found;
     const unchanged = (): Extent[] =>
       copy.segments.map((one) => ({ ...one, state: 'SEALED', bytes: one.chunks.length }));
     const put = (bytes: Uint8Array): Promise<BlobRef> =>
@@ -159,11 +159,12 @@ export class ShardCopier {
       const reached = segments.at(-1)?.end ?? 0;
       if (isCompacted(topic) || reached < Math.max(copy.bounds.end, logStart + 1))
         copy.unused = [...segments, ...(copy.unused ?? copy.segments).filter(({ base }) => base >= reached)];
-      else Object.assign(copy, { segments, bounds: { logStart, end: reached, epoch, openFrom }, unused: undefined });
+      else
+        Object.assign(copy, { segments, bounds: { logStart, end: reached, epoch, peak, openFrom }, unused: undefined });
     };
     const saved = await saveShard(
       storage.shard(topic, index),
-      { logStart, end, epoch, openFrom },
+      { logStart, end, epoch, peak, openFrom },
       {
         blobs: { put, hasAll: (chunks) => blobs.hasAll(chunks) },
         earlier: copy.unused ?? copy.segments,

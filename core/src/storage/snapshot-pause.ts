@@ -47,13 +47,15 @@ export interface ShardEnd {
   readonly epoch: number;
   /** @internal The first offset of the oldest open transaction, if any. */
   readonly openFrom?: number | undefined;
+  /** @internal See `HeadRow.peak`. */
+  readonly peak?: number | undefined;
   /** @internal Changes when a segment is sealed, replaced or listed. */
   readonly chain?: string;
   /** @internal */
   readonly trims?: HeadRow['trims'];
 }
 
-type PausedShard = ChainView & { readonly epoch: number };
+type PausedShard = ChainView & { readonly epoch: number; readonly recorder: Pick<HeadRow, 'peak'> };
 
 export class SnapshotPause implements Pause {
   readonly #clock: Clock;
@@ -135,7 +137,8 @@ export class SnapshotPause implements Pause {
   }
 }
 
-function endOf({ topic, index, logStart, committed, lastStable, epoch, rows, deleting, store }: PausedShard): ShardEnd {
+function endOf(log: PausedShard): ShardEnd {
+  const { topic, index, logStart, committed, lastStable, epoch, rows, deleting, store, recorder } = log;
   const seqs = rows.reduce((sum, { seq, state }) => (state === 'LOST' ? sum : sum + seq), 0);
   const unlisted = deleting.filter(({ movedTo }) => movedTo !== undefined).length;
   const chain = `${rows.length} ${seqs} ${unlisted} ${topic.settings.engine} ${topic.settings.archive.to}`;
@@ -146,6 +149,7 @@ function endOf({ topic, index, logStart, committed, lastStable, epoch, rows, del
     end: committed,
     epoch,
     chain,
+    ...(recorder.peak !== undefined && { peak: recorder.peak }),
     ...(store.head.trims && { trims: store.head.trims }),
     ...(lastStable < committed && { openFrom: lastStable }),
   };

@@ -1,4 +1,4 @@
-import { systemRandom } from '@robustmq/core';
+import { systemClock, systemRandom } from '@robustmq/core';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { skipLostCommits } from '../../src/recovery/lost-commits.ts';
 import { batch, readAll } from '../storage/harness.ts';
@@ -17,7 +17,9 @@ it.each(['stop', 'kill'])(
     const topic = await before.storage.createTopic('t', { overrides: { shards: 2 } });
     await before.storage.shard(topic, 0).append([batch(['a', 'b'])]);
     await nodes[end](1);
-    expect(await skipLostCommits(nodes.meta, systemRandom)).toBeGreaterThanOrEqual(2);
+    expect(
+      await skipLostCommits({ meta: nodes.meta, random: systemRandom, clock: systemClock }),
+    ).toBeGreaterThanOrEqual(2);
     const { storage } = await nodes.start(1);
     for (const shard of [0, 1]) await storage.shard(storage.topic('t'), shard).append([batch(['c'])]);
     const [full, empty] = await Promise.all([0, 1].map((shard) => readAll(storage.shard(storage.topic('t'), shard))));
@@ -25,7 +27,7 @@ it.each(['stop', 'kill'])(
     for (const [last] of [full.slice(2), empty]) {
       const [offset, value] = last.split(':');
       expect(value).toBe('c');
-      expect(Number(offset)).toBeGreaterThanOrEqual(2 ** 40);
+      expect(Number(offset)).toBeGreaterThan(500_000);
     }
   },
 );

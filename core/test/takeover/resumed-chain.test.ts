@@ -32,7 +32,7 @@ test.each([
   ['retention past an open segment on the disk', '1:disk:0-', '9:lake:10-20', '1:disk:0-'],
 ])('a backup keeps its records after %s, also if it is interrupted after any row', (_, backup, manifest, expected) => {
   const listed = parse(manifest);
-  const archived = { ...NEW_HEAD, shard: 0, nextSeq: 10, logStart: listed[0].base };
+  const archived = { ...NEW_HEAD, shard: 0, nextSeq: 10, logStart: listed[0].base, segments: listed };
   const options = { topicId: 't', archived, listed };
   const resume = (before, written) => {
     const gone = new Set(
@@ -62,7 +62,7 @@ test.each([
   ['newer records stay deleted', [], 3],
   ["the backup's own records return", parse('1:disk:0-2'), 0],
 ])('after a deletion by the original, %s', (_, rows, logStart) => {
-  const archived = { ...NEW_HEAD, shard: 0, logStart: 3 };
+  const archived = { ...NEW_HEAD, shard: 0, logStart: 3, segments: [] };
   const options = { topicId: 't', archived, listed: parse('9:lake:0-5'), gone: new Set() };
   expect(resumedChain(NEW_HEAD, rows, options).head.logStart).toBe(logStart);
 });

@@ -1,3 +1,4 @@
+import { systemClock } from '@robustmq/core';
 import { registeredNodes } from '@robustmq/core/internal/cluster';
 import { SeededRandom } from '@robustmq/core/internal/testing';
 import { MemoryMeta } from '@robustmq/core/testing';
@@ -110,7 +111,7 @@ it('other nodes keep getting small ids, and the counter skips an id that one of 
 it('a recovered cluster skips the ids that its lost members may have assigned', async () => {
   const { meta, random, joinDisposable } = await threeMembers();
   await joinDisposable();
-  await skipLostCommits(meta, random);
+  await skipLostCommits({ meta, random, clock: systemClock });
   expect((await joinDisposable()).id).toBeGreaterThan(FIRST + 100_000);
   expect((await readMembers(meta)).size).toBe(3 + 2);
 });

@@ -75,7 +75,7 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
   if (config.meta.use === 'etcd') await steps.run('meta', () => refuseDuplicate(parts, meta));
   // must run before any offset is assigned
   if (member?.isRecovered === true) {
-    const shards = await steps.run('shards of a recovered cluster', () => skipLostCommits(meta, random));
+    const shards = await steps.run('shards of a recovered cluster', () => skipLostCommits({ meta, random, clock }));
     logger.warn(
       { shards },
       'the other members are lost: shards continue beyond any offsets that those members may have assigned',

@@ -4,7 +4,7 @@ import { valueService } from '@robustmq/broker-common/internal/state';
 import { type ArchiveReader, describeError, type Meta, type SegmentRead, type TopicPolicy } from '@robustmq/core';
 import { openArchive } from '@robustmq/core/internal/archive';
 import { markHistory } from '@robustmq/core/internal/cluster';
-import { StoreLeases } from '@robustmq/core/internal/engine';
+import { StoreLeases, type TakenBackup } from '@robustmq/core/internal/engine';
 import {
   type ChunkQuery,
   type ClusterAccess,
@@ -52,7 +52,7 @@ export async function takeOverStores(parts: NodeParts, common: TakeOverContext, 
     const stopServing = service.serve((query) => inspectSegment(access, query));
     const stopReading = chunks.serve((query) => readChunk(access, query));
     return leases
-      .finishTakeOver((takeovers) => resume({ ...access, ...peers, clusterId, members, takeovers }, engines))
+      .finishTakeOver((backup) => resume({ ...access, ...peers, ...backup, clusterId, members }, engines))
       .finally(stopServing)
       .finally(stopReading);
   };
@@ -72,7 +72,8 @@ export function failIfCopy({ services, readiness }: NodeParts, storage: Internal
 
 async function resume(
   common: TakeOverContext &
-    ClusterAccess & { clusterId: string | undefined; takeovers: number; members: number[] | undefined },
+    ClusterAccess &
+    TakenBackup & { clusterId: string | undefined; members: number[] | undefined },
   engines: NodeEngines,
 ): Promise<void> {
   await using readers = new AsyncDisposableStack();

@@ -11,6 +11,7 @@ import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { clientName } from '../tenant.ts';
 import { callGroup, groupFor } from './call-group.ts';
 import type { FetchedOffset } from './commands.ts';
+import { pastGaps } from './past-gaps.ts';
 import type { Position } from './records.ts';
 
 export const offsetFetch: Api = defineApi(offsetFetchSchema, async (request, context) => {
@@ -83,9 +84,8 @@ async function fetch(
       ? { type: 'offsets', ...query, to }
       : { type: 'memberOffsets', ...query, memberId: memberId ?? '', epoch, to },
   );
-  return typeof answer === 'string'
-    ? failure(answer, `the group has no member ${memberId} with epoch ${epoch}`)
-    : answer;
+  if (typeof answer === 'string') return failure(answer, `the group has no member ${memberId} with epoch ${epoch}`);
+  return isFailure(answer) ? answer : await pastGaps(answer, context);
 }
 
 /** Returns the offsets in topics that exist and that the client may describe. */

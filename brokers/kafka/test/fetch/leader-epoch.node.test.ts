@@ -77,14 +77,14 @@ describe.concurrent('a single node reports and accepts one leader epoch', () => 
     await written;
   });
 
-  test('after a restore from a snapshot, where a consumer that is ahead learns of the truncation', async (context) => {
+  test('after a restore from a snapshot, where a consumer that is ahead finds its offset in the gap', async (context) => {
     const node = new SingleNode(context);
-    const epoch = await restoreFromSnapshot(context, node.meta, await node.engines);
+    const { epoch, next } = await restoreFromSnapshot(context, node.meta, await node.engines);
     const client = new Client(await node.start());
-    const restored = await expectAgreement([client], 2, epoch + 1);
+    const restored = await expectAgreement([client], next, epoch + 1);
     expect(await client.fetch(7, epoch)).toMatchObject({ errorCode: ERRORS.FENCED_LEADER_EPOCH });
-    expect(await client.endOf(epoch, restored)).toMatchObject({ leaderEpoch: epoch, endOffset: 2 });
-    expect(await client.fetch(7, restored)).toMatchObject({ errorCode: ERRORS.OFFSET_OUT_OF_RANGE });
+    expect(await client.endOf(epoch, restored)).toMatchObject({ leaderEpoch: epoch, endOffset: next });
+    expect(await client.fetch(7, restored)).toMatchObject({ errorCode: ERRORS.NONE });
   });
 
   test('after a restore from an archive', async ({ onTestFinished }) => {
@@ -185,21 +185,21 @@ describe.concurrent('all nodes of a cluster report the leader epoch that the lea
 
   test('after a restore from a snapshot', async (context) => {
     const nodes = new Nodes();
-    const { engines, epoch } = await restoreForCluster(context, nodes);
+    const { engines, epoch, next } = await restoreForCluster(context, nodes);
     const { clients } = await startCluster(context, nodes, { more: engines });
-    await expectAgreement(clients, 2, epoch + 1);
+    await expectAgreement(clients, next, epoch + 1);
   });
 
   test('after opening a shard for which an earlier release stored an owner epoch that is too low', async (context) => {
     const nodes = new Nodes();
-    const { engines, epoch } = await restoreForCluster(context, nodes);
+    const { engines, epoch, next } = await restoreForCluster(context, nodes);
     const [head] = (await nodes.meta.list({ prefix: 'shard/' })).entries;
     const key = OWNERS + shardName(head.key.split('/')[1], 0);
     await nodes.meta.commit({ id: 'named', puts: [{ key, value: ownerCodec.encode({ node: 1, epoch: 1 }) }] });
     const { clients } = await startCluster(context, nodes, { more: engines });
     expect(await clients[0].fetch(0, 1)).toMatchObject({ errorCode: ERRORS.FENCED_LEADER_EPOCH });
     await vi.waitFor(async () => expect((await clients[2].metadata()).leaderEpoch).toBeGreaterThan(epoch), WAIT);
-    await expectAgreement(clients, 2, epoch + 1);
+    await expectAgreement(clients, next, epoch + 1);
   });
 });
 
@@ -338,17 +338,17 @@ async function startCluster(
 async function restoreForCluster(
   context: TestContext,
   { meta }: Nodes,
-): Promise<{ engines: Map<string, EngineInstance>; epoch: number }> {
+): Promise<{ engines: Map<string, EngineInstance>; epoch: number; next: number }> {
   const engines = await persistentEngines('disk');
-  return { engines, epoch: await restoreFromSnapshot(context, meta, engines) };
+  return { engines, ...(await restoreFromSnapshot(context, meta, engines)) };
 }
 
-/** Restores the snapshot of another node into `meta` and `engines`. @returns the epoch that the other node had */
+/** Restores the snapshot of another node into `meta` and `engines`. @returns its epoch, and the next offset */
 async function restoreFromSnapshot(
   context: TestContext,
   meta: Meta,
   engines: ReadonlyMap<string, EngineInstance>,
-): Promise<number> {
+): Promise<{ epoch: number; next: number }> {
   const old = new SingleNode(context);
   const storage = await old.start();
   const epoch = await write(storage);
@@ -360,6 +360,8 @@ async function restoreFromSnapshot(
   const manifest = await takeSnapshot({ ...WORLD, storage, meta: old.meta, ask, store, cluster, server: 'test' });
   const policy = { rules: [], defaults: { ...DEFAULTS, engine: 'disk' }, autoCreate: true };
   const folder = await folderOf(store, manifest.name);
-  await restoreSnapshot({ ...WORLD, folder, manifest, meta, policy, openEngines: async () => engines });
-  return epoch;
+  const shards = [];
+  const onShard = (_, shard) => shards.push(shard);
+  await restoreSnapshot({ ...WORLD, folder, manifest, meta, policy, onShard, openEngines: async () => engines });
+  return { epoch, next: shards[0].next };
 }

@@ -72,6 +72,8 @@ export interface LeaseRow extends History {
   readonly holders: readonly Holder[];
   /** The node that took the store over for a backup, until Meta has been updated from the store. */
   readonly takenBy?: number | undefined;
+  /** With `takenBy`: the backup's own `at`, which the takeover has replaced. */
+  readonly backupAt?: number | undefined;
   /** The store's takeovers, and those of them that Meta has been updated for. */
   readonly takeovers?: number;
   readonly resumed?: number | undefined;

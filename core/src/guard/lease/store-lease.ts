@@ -230,12 +230,13 @@ export class StoreLease {
       const isTaken = isUnproven || (found !== undefined && (isAsked || unknownTo(before, stored).length > 0));
       const holders = before.holders.filter(({ state }) => state === 'waiting' || !(isAbandoned || isTaken));
       const takeovers = Math.max(before.takeovers ?? 0, found?.takeovers ?? 0) + 1;
+      const backupAt = before.takenBy === undefined ? before.at : before.backupAt;
       return {
         ...before,
         holders,
         ...((isTaken || isAbandoned) && { seizedAt: clock.wall() }),
         ...((isTaken || mayBeCopy) && { takenAt: clock.wall() }),
-        ...(isTaken && this.#host.willResume() && { takenBy: node, takeovers }),
+        ...(isTaken && this.#host.willResume() && { takenBy: node, takeovers, backupAt }),
       };
     };
     // an unanswered claim stays in the store, so that an owner that was only cut off finds it

@@ -12,6 +12,13 @@ export interface LeaseContext {
   readonly storeLeases?: StoreLeases;
 }
 
+export interface TakenBackup {
+  /** Since the backup, including this one. */
+  readonly takeovers: number;
+  /** The backup was made after this wall time. Negative infinity if no store's row has one. */
+  readonly backupAt: number;
+}
+
 /** Snapshots leave out this prefix. */
 const LEASES = 'cluster/stores/';
 
@@ -52,18 +59,19 @@ export class StoreLeases {
   /**
    * Waits for the open leases. If a store was taken over, one node of the cluster runs `resume` while the others wait.
    * After a crash it runs again. Call it before the storage opens.
-   * @param resume gets the number of takeovers since the backup, including this one
    */
-  async finishTakeOver(resume: (takeovers: number) => Promise<void>): Promise<void> {
+  async finishTakeOver(resume: (backup: TakenBackup) => Promise<void>): Promise<void> {
     const { meta, node, logger } = this.#options;
     await Promise.all([...this.#leases.keys()].map((lease) => lease.mayTakeOver && lease.acquired()));
     this.#willResume = false;
     const rows = await this.#followRows();
     const taken: { readonly id: string; readonly by: number; readonly revision: number }[] = [];
     let missed = 1;
+    let latest = Number.NEGATIVE_INFINITY;
     for await (const { key, value, revision } of rowsOf(meta, LEASES)) {
-      const { takenBy, takeovers = 0, resumed = 0 } = leaseCodec.decode(value, key);
+      const { takenBy, takeovers = 0, resumed = 0, backupAt = latest } = leaseCodec.decode(value, key);
       missed = Math.max(missed, takeovers - resumed);
+      latest = Math.max(latest, backupAt);
       if (takenBy !== undefined) taken.push({ id: key.slice(LEASES.length), by: takenBy, revision });
     }
     // its row is cleared last, so all nodes choose the same one
@@ -71,9 +79,12 @@ export class StoreLeases {
     if (last === undefined) return;
     logger.warn({ node: last.by }, 'the metadata is being updated from the stores that were taken over');
     if (last.by === node) {
-      await resume(missed);
+      await resume({ takeovers: missed, backupAt: latest });
       for (const { id } of taken)
-        await rows.change(id, (row) => row && { ...row, takenBy: undefined, resumed: row.takeovers });
+        await rows.change(
+          id,
+          (row) => row && { ...row, takenBy: undefined, backupAt: undefined, resumed: row.takeovers },
+        );
     }
     await this.#changed.until(
       () => rows.revisionOf(last.id) > last.revision && rows.get(last.id)?.takenBy === undefined,

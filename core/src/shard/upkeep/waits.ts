@@ -29,7 +29,7 @@ export function describeSegments(log: LogView): (row: SegmentRow) => DescribedSe
     const reader = readerOfRow(log, row);
     if (reader !== undefined) names.add(reader);
     return {
-      ...segmentInfoOf(row),
+      ...segmentInfoOf(row, log.store.head.epoch),
       ...(move?.isLeaving && { isLeaving: true }),
       ...(names.size > 0 && { waitsFor: [...names] }),
     };

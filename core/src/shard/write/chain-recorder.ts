@@ -4,6 +4,7 @@
  * time, and sealed rows are included in the next commit. Appends therefore continue during a short Meta outage.
  */
 import { type HeadRow, type SegmentRow, segmentId } from '../../chain/chain.ts';
+import { hasOutgrown, PEAK_WINDOW_MS } from '../../chain/peak.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
 import { isStorageError } from '../../runtime/errors.ts';
 import type { ChainChange, ChainStore } from '../chain-store.ts';
@@ -11,6 +12,7 @@ import { mayStoreOn, ownDisk, remoteDiskOf, type ShardEnvironment } from '../env
 import type { LogState } from '../log-state.ts';
 import { deleteLater } from '../upkeep/drops.ts';
 import { OffsetRate } from './offset-rate.ts';
+import { PeakMeter } from './peak-meter.ts';
 
 /** The minimum number of offsets reserved in Meta at a time. */
 export const RESERVE_STEP: number = 1 << 20;
@@ -42,6 +44,9 @@ export class ChainRecorder {
   #nextSeq = 1;
   #reserving: Promise<void> | undefined;
   readonly #rate: OffsetRate;
+  readonly #meter = new PeakMeter();
+  /** The next reservation is due because it records the peak. */
+  #isPeakDue = false;
   /** How many offsets to reserve. */
   #step = RESERVE_STEP;
   /** Rows of upcoming segments, in the order in which they will be used. */
@@ -63,6 +68,18 @@ export class ChainRecorder {
   loaded(rows: readonly SegmentRow[], head: HeadRow): void {
     this.#nextSeq = rows.reduce((highest, row) => Math.max(highest, row.seq + 1), head.nextSeq);
     this.#state.reserved = head.reserved;
+    this.#meter.raise(head.peak);
+  }
+
+  /** See `HeadRow.peak`. Meta gets it with each head that is written here, and after a minute that has outgrown it. */
+  get peak(): number | undefined {
+    return this.#meter.peak;
+  }
+
+  assigned(offsets: number, now: number): void {
+    if (!this.#meter.add(offsets, now) || !hasOutgrown(this.peak, this.#store.head.peak)) return;
+    this.#isPeakDue = true;
+    this.#state.reserveAt = 0;
   }
 
   /** A sequence number and id for a segment. `head` must be committed with the first row that uses it. */
@@ -93,7 +110,7 @@ export class ChainRecorder {
         ...(change.otherPuts ?? []),
         ...deleteLater(this.#environment, unused.slice(0, MAX_DEFERRED_DELETES)),
       ];
-      await this.#store.commit({ ...change, puts, deletes, otherPuts });
+      await this.#commit({ ...change, puts, deletes, otherPuts });
     } catch (error) {
       this.#unrecorded.unshift(...unrecorded);
       this.#unused.unshift(...unused);
@@ -108,7 +125,7 @@ export class ChainRecorder {
    */
   async takeOver(head: Partial<HeadRow>, next: number, row: SegmentRow | undefined): Promise<void> {
     const reserved = Math.max(this.#state.reserved, next + RESERVE_STEP);
-    await this.#store.commit({
+    await this.#commit({
       head: { ...head, reserved, nextSeq: this.#nextSeq },
       puts: row === undefined ? [] : [row],
     });
@@ -139,7 +156,7 @@ export class ChainRecorder {
     const head = { ...change.head, reserved, nextSeq: this.#nextSeq };
     const otherPuts = deleteLater(this.#environment, change.deletes.slice(-MAX_DEFERRED_DELETES));
     const prepared = change.next === undefined ? [] : [change.next];
-    await this.#store.commit({ head, puts: [...puts, ...prepared], deletes, otherPuts });
+    await this.#commit({ head, puts: [...puts, ...prepared], deletes, otherPuts });
     this.#state.reserved = reserved;
     this.#prepared = prepared;
   }
@@ -149,6 +166,8 @@ export class ChainRecorder {
     epoch: number,
     { seq, id }: Pick<SegmentRow, 'seq' | 'id'> = this.takeSeq(),
   ): SegmentRow {
+    // on such an engine each crash skips the reserved offsets, which the gap must cover too
+    if (instance.capabilities.durability === 'none') this.#meter.raise(RESERVE_STEP);
     return {
       seq,
       id,
@@ -177,8 +196,7 @@ export class ChainRecorder {
     const missing = count - this.#prepared.length;
     if (missing <= 0 || this.#preparing !== undefined || !mayStoreOn(this.#environment, instance)) return;
     const rows = Array.from({ length: missing }, () => this.newRow(instance, epoch));
-    this.#preparing = this.#store
-      .commit({ head: { nextSeq: this.#nextSeq }, puts: rows })
+    this.#preparing = this.#commit({ head: { nextSeq: this.#nextSeq }, puts: rows })
       .then(() => {
         this.#prepared.push(...rows);
       }, failed)
@@ -214,23 +232,25 @@ export class ChainRecorder {
     await this.#preparing;
     for (const row of this.#prepared) this.markUnused(row);
     this.#prepared = [];
-    await this.record();
+    await this.record(hasOutgrown(this.peak, this.#store.head.peak) ? { head: {} } : {});
   }
 
-  /** From `reserveAt` on: whether under half of the desired reservation is left, and none is in progress. */
+  /** From `reserveAt` on: whether a reservation is due, usually because under half of the desired one is left. */
   isRunningLow(next: number): boolean {
     if (this.#reserving !== undefined) return false;
     this.#state.reserveAt = next + CHECK_EVERY_OFFSETS;
-    const wanted = Math.ceil(this.#rate.at(next) * RESERVE_MS);
+    // a restore skips all reserved offsets, so a burst must not reserve as if it were to last
+    const rate = Math.min(this.#rate.at(next), (this.peak ?? Number.POSITIVE_INFINITY) / PEAK_WINDOW_MS);
+    const wanted = Math.ceil(rate * RESERVE_MS);
     this.#step = Math.min(Math.max(RESERVE_STEP, wanted), MAX_RESERVED);
-    return next + this.#step / 2 > this.#state.reserved;
+    return this.#isPeakDue || next + this.#step / 2 > this.#state.reserved;
   }
 
   /** Reserves more offsets. Call it when {@link isRunningLow} returns true. */
   reserve(next: number, done: () => void, failed: (error: unknown) => void): void {
-    const reserved = next + this.#step;
-    this.#reserving = this.#store
-      .commit({ head: { reserved } })
+    const reserved = Math.max(this.#state.reserved, next + this.#step);
+    this.#isPeakDue = false;
+    this.#reserving = this.#commit({ head: { reserved } })
       .then(() => {
         this.#state.reserved = reserved;
       }, failed)
@@ -248,5 +268,9 @@ export class ChainRecorder {
       if (!isStorageError(error, 'CLOSED'))
         this.#environment.logger.warn({ segment: row.id, err: error }, 'an unused segment could not be deleted');
     }
+  }
+
+  #commit(change: ChainChange): Promise<void> {
+    return this.#store.commit(change.head ? { ...change, head: { ...change.head, peak: this.peak } } : change);
   }
 }

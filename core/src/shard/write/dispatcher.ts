@@ -263,6 +263,7 @@ export class Dispatcher implements Dispatchable {
       open.dispatchedBytes += entry.bytes;
     }
     if (launched === 0) return;
+    this.#host.recorder.assigned(this.#next - base, now);
     if (launched < entries.length) entries.length = launched;
     const batches = launched === 1 ? (entries[0]?.batches ?? []) : batchesOf(entries);
     const group = new Group(this, entries, open, now);

@@ -134,7 +134,7 @@ export function leadingLostSegments(rows: readonly SegmentRow[], logStart: numbe
   if (rows.some((row) => row.state === 'SEALED' && row.end <= logStart)) return lost;
   for (const row of rows) {
     if (row.state === 'DELETING' || row.end <= start) continue;
-    if (row.state !== 'LOST' || row.skipped || row.base > start) break;
+    if (row.state !== 'LOST' || row.skipped || row.leftBy || row.base > start) break;
     start = row.end;
     lost.push(row);
   }

@@ -72,7 +72,7 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
       resumed.push({ topicId, shard, keepsOffsets: isMirror });
     }
   }
-  const skips = skipsFor('takeover', { times: options.takeovers });
+  const skips = skipsFor('takeover', { times: options.takeovers, ms: options.clock.wall() - options.backupAt });
   await skipIds(options, skips, await readSchemas(stores));
   await skipShards(options, resumed, skips);
   for (const store of stores)

@@ -11,12 +11,12 @@ import {
   type HeadRow,
   isUnsealed,
   liveSegments,
-  NEW_HEAD,
   type SegmentRow,
   segmentId,
   segmentKey,
 } from '../../chain/chain.ts';
 import { readChain } from '../../chain/read-chains.ts';
+import type { TakenBackup } from '../../guard/lease/store-leases.ts';
 import { metaOfInstance } from '../../guard/scoped-meta.ts';
 import type { MetaWriter } from '../../meta/put-all.ts';
 import type { ChainPlan } from '../../recovery/chain-plan.ts';
@@ -51,11 +51,9 @@ export interface ResumedStore extends Pick<RestoreOptions, 'reader' | 'manifest'
   readonly incarnation: string;
 }
 
-export interface ResumeOptions extends ClusterAccess, MetaWriter {
+export interface ResumeOptions extends ClusterAccess, MetaWriter, TakenBackup {
   readonly policy: TopicPolicy;
   readonly stores: readonly ResumedStore[];
-  /** Since the backup, including this one. */
-  readonly takeovers: number;
   /** The ids of the Raft members. */
   readonly members?: readonly number[] | undefined;
 }
@@ -110,10 +108,7 @@ async function removeLastGap(options: TopicOptions, { topicId, shard, head, rows
   // the gap hides these transactions
   if (live[last]?.uncommitted?.length) return false;
   const deletes = live.slice(last + 1).map(({ seq }) => segmentKey(topicId, shard, seq));
-  const isSkipped = last < 0 && head.logStart > 0 && head.logStart === head.reserved;
-  if (deletes.length === 0 && !isSkipped) return false;
-  const logStart = isSkipped ? 0 : head.logStart;
-  return await writeChain(options, { topicId, shard, head: { ...head, logStart }, rows: [] }, { deletes });
+  return deletes.length > 0 && (await writeChain(options, { topicId, shard, head, rows: [] }, { deletes }));
 }
 
 async function resumeFromManifests(options: TopicOptions, archived: ArchivedShard, backup: ChainPlan): Promise<void> {
@@ -256,7 +251,7 @@ async function resumeFromEngines(
   });
   if (listed.length === 0) return false;
   const nextSeq = listed.reduce((next, { seq }) => Math.max(next, seq + 1), 0);
-  const archived = { ...NEW_HEAD, shard, nextSeq, reserved: listed.at(-1)?.end ?? 0 };
+  const archived = { ...head, shard, nextSeq, logStart: 0, reserved: listed.at(-1)?.end ?? 0, segments: [] };
   return await writeChain(options, resumedChain(head, rows, { topicId, archived, listed, gone: new Set() }));
 }
 

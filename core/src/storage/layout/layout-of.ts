@@ -1,6 +1,5 @@
 import { Moves } from '../../archive/moves/moves.ts';
-import type { SegmentRow } from '../../chain/chain.ts';
-import { followsRestore } from '../../recovery/stored/unmarked-skips.ts';
+import { isGap, type SegmentRow } from '../../chain/chain.ts';
 import type { Pace } from '../../runtime/async/pace.ts';
 import { errorToJson } from '../../runtime/errors.ts';
 import type { ShardLog } from '../../shard/log.ts';
@@ -56,8 +55,7 @@ function* addShard(report: LayoutReport, log: ShardLog, now: number): Generator<
   for (const row of rows) {
     yield;
     const offsets = Math.max(0, row.end - Math.max(row.base, logStart));
-    const isSkipped = row.skipped || followsRestore(row, { base: row.end, epoch });
-    if (row.state === 'LOST' && !isSkipped) report.lostOffsets += offsets;
+    if (row.state === 'LOST' && !isGap(row, epoch)) report.lostOffsets += offsets;
     if (row.state === 'LOST' || row.bytes === 0) continue;
     // a segment's first append is not recorded; it followed the previous segment's last, by at most `segment.ms`
     const firstEndedAt = row.appendMinTs ?? row.appendMaxTs;

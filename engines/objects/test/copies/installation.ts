@@ -71,9 +71,9 @@ export class Installation extends YearCluster {
         ? world
         : { ...world, storeLeases: new StoreLeases({ ...world, node, place, host: this.host, takeOverBefore }) };
     const prepare = async ({ engines }, world) => {
-      const resume = async (takeovers) => {
+      const resume = async (backup) => {
         if (this.without === 'resume') return;
-        const access = { ...world, policy: POLICY, engines, takeovers, stores: await this.tiers() };
+        const access = { ...world, policy: POLICY, engines, ...backup, stores: await this.tiers() };
         await resumeFromBackup(this.beforeRemoteCall ? await this.#fromOtherNode(access, node) : access);
       };
       if (!takeOverBefore || !world.storeLeases) return;

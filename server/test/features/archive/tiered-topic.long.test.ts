@@ -92,7 +92,7 @@ test('a topic in three tiers has the same cost after a restart, and is restored 
   const restored = await site.restored('one');
   expect(await recordsOf(restored, 't')).toEqual(records);
   expect(restored.storage.topic('t').settings).toEqual(settings);
-  const segments = await shardOf(restored, 't').segments();
+  const segments = (await shardOf(restored, 't').segments()).filter(({ isGap }) => !isGap);
   expect(segments.map(({ instance }) => instance)).toEqual(['cold', 'warm', 'hot']);
 });
 

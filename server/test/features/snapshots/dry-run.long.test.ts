@@ -38,7 +38,7 @@ async function previewAndRestore(site, words, bucket?) {
 
 /** The last gap grows with time. */
 function withoutGapSizes(out) {
-  return out && JSON.parse(out, (key, value) => (['next', 'end'].includes(key) && value >= 2 ** 20 ? 'far' : value));
+  return out && JSON.parse(out, (key, value) => (['next', 'end'].includes(key) && value >= 500_000 ? 'far' : value));
 }
 
 async function siteWithSnapshot() {
@@ -101,9 +101,9 @@ test('a dry run refuses a takeover whose archive is not configured, as the real 
     expect(text).toContain('Could not tell what cold holds');
   }));
 
-test('a dry run shows that a restore by name leaves no gap', async () => {
+test('a dry run shows that a restore by name leaves a gap too', async () => {
   const { site } = await siteWithSnapshot();
-  expect((await previewAndRestore(site, ['one', '--data', 'new'])).text).toMatch(/^orders +0 +0-1 +none +2$/m);
+  expect((await previewAndRestore(site, ['one', '--data', 'new'])).text).toMatch(/^orders +0 +0-1 +2-5\d{5} +5\d{5}$/m);
 });
 
 test.each([
@@ -171,7 +171,10 @@ test('a resumed restore also lists the shards that the first attempt has finishe
   expect((await site.run('restore', 'two', '--data', 'new')).error).toContain('interrupted');
   spy.mockRestore();
   const { report } = await previewAndRestore(site, ['two', '--data', 'new']);
-  expect(report.shards.map(({ topic, next }) => `${topic} ${next}`)).toEqual(['late 1', 'orders 2']);
+  expect(report.shards.map(({ topic, holes, next }) => [topic, holes[0].base, holes[0].end === next])).toEqual([
+    ['late', 1, true],
+    ['orders', 2, true],
+  ]);
 });
 
 test('a snapshot that is pruned during a dry run is not called damaged', async () => {

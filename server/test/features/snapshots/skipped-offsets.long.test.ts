@@ -1,4 +1,6 @@
 /** A restore skips offsets, and nothing may take them for records. */
+import { cp } from 'node:fs/promises';
+import { join } from 'node:path';
 import { encodeBatch, systemClock } from '@robustmq/core';
 import amqp from 'amqplib';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -110,4 +112,48 @@ test("an AMQP queue's publish rate leaves out the skipped offsets", async () => 
   });
   const { json } = await http(node, 'GET queues/%2F/jobs');
   expect(json.message_stats.publish_details.rate).toBe(3 / 5);
+});
+
+test('the gap covers the offsets that a topic in memory has skipped after a crash', async () => {
+  const site = await Site.open([...SETS, 'engines.fast={use: memory}']);
+  const first = await site.start();
+  await first.storage.createTopic('jobs', { overrides: { engine: 'fast' } });
+  await append(first, 'jobs', ['a']);
+  await site.create(first, 'first');
+  // the files as a crash leaves them
+  await cp(join(site.cwd, 'old'), join(site.cwd, 'crashed'), { recursive: true });
+  await first.stop();
+  const second = await site.start('crashed');
+  await append(second, 'jobs', ['b']);
+  const { committed } = await shardOf(second, 'jobs').offsets();
+  expect(committed).toBeGreaterThan(2 ** 20);
+  await second.stop();
+  expect((await shardOf(await site.restored('first'), 'jobs').offsets()).committed).toBeGreaterThan(committed);
+});
+
+test('topic describe shows the gap as a gap', async () => {
+  const { out } = await command(['topic', 'describe', 'jobs'], { node: await restored() });
+  expect(out).toMatch(/^0 +2 +\d{7} +GAP /m);
+  expect(out).not.toContain('LOST');
+});
+
+test("a Kafka group's position at the start of the gap, or inside it, is reported as the gap's end", async () => {
+  const node = await restored();
+  const { committed: end } = await shardOf(node, 'jobs').offsets();
+  await append(node, 'jobs', ['new']);
+  const client = await connectKafka({ kafka: portOf(node, 'kafka') });
+  onTestFinished(() => client.close());
+  const reported = async (committedOffset) => {
+    const partitions = [{ partitionIndex: 0, committedOffset, committedLeaderEpoch: 1, committedMetadata: 'kept' }];
+    const commit = { groupId: 'g', generationId: -1, memberId: '', topics: [{ name: 'jobs', partitions }] };
+    await expect
+      .poll(async () => (await client.call('OffsetCommit', commit, { version: 7 })).topics[0].partitions[0].errorCode)
+      .toBe(0);
+    const { topics } = await client.call('OffsetFetch', { groupId: 'g', topics: null }, { version: 5 });
+    const [found] = topics[0].partitions;
+    return [found.committedOffset, found.committedLeaderEpoch, found.metadata];
+  };
+  expect(await reported(1)).toEqual([1, 1, 'kept']);
+  for (const offset of [2, 7, end - 1]) expect(await reported(offset)).toEqual([end, -1, 'kept']);
+  expect(await reported(end + 1)).toEqual([end + 1, 1, 'kept']);
 });

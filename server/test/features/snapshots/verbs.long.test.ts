@@ -72,10 +72,12 @@ test('a restored node has the topics, records, sessions, retained messages and u
   expect(Buffer.from((await node.meta.get(unknownRow.key)).value)).toEqual(unknownRow.value);
   expect(await node.storage.allocateProducerId()).toBeGreaterThan(lastOld + 1_000_000);
   expect(await shardOf(node, 'orders').append([transactionalBatch(1)])).toMatchObject({ base: 2, duplicate: true });
+  const [orders, cache] = await Promise.all([shardOf(node, 'orders', 1).offsets(), shardOf(node, 'cache').offsets()]);
+  expect(orders.gaps).toEqual([{ base: 12, end: orders.committed }]);
   await append(node, 'orders', ['next'], 1);
   await append(node, 'cache', ['c']);
-  expect((await recordsOf(node, 'orders', 1)).at(-1)).toBe('12 next');
-  expect(await recordsOf(node, 'cache')).toEqual(['0 a', '1 b', '2 c']);
+  expect((await recordsOf(node, 'orders', 1)).at(-1)).toBe(`${orders.committed} next`);
+  expect(await recordsOf(node, 'cache')).toEqual(['0 a', '1 b', `${cache.committed} c`]);
 
   const got: string[] = [];
   const back = mqtt.connect(url(node), { clientId: 'device', clean: false });
@@ -257,22 +259,24 @@ test('a new snapshot replaces damaged files instead of reusing them, also beyond
   for (const name of names) expect(await recordsOf(node, name)).toEqual([`0 ${name}`]);
 });
 
-test.each([
-  [[], false],
-  [['--old-cluster-is-gone'], true],
-])('a manual snapshot that is restored with %j skips the offsets used since: %s', async (flags, skips) => {
-  const site = await Site.open();
-  const old = await site.start();
-  await old.storage.createTopic('t');
-  await append(old, 't', ['saved']);
-  await site.create(old, 'one');
-  await append(old, 't', ['lost']);
-  await old.stop();
-  expect((await site.run('restore', 'one', '--data', 'new', ...flags)).code).toBe(0);
-  const node = await site.start('new');
-  await append(node, 't', ['new']);
-  expect(Number.parseInt((await recordsOf(node, 't'))[1], 10) > 1).toBe(skips);
-});
+test.each([[[]], [['--old-cluster-is-gone']]])(
+  'a manual snapshot that is restored with %j skips the offsets used since',
+  async (flags) => {
+    const site = await Site.open();
+    const old = await site.start();
+    await old.storage.createTopic('t');
+    await append(old, 't', ['saved']);
+    await site.create(old, 'one');
+    await append(old, 't', ['lost']);
+    await old.stop();
+    expect((await site.run('restore', 'one', '--data', 'new', ...flags)).code).toBe(0);
+    const node = await site.start('new');
+    await append(node, 't', ['new']);
+    const next = Number.parseInt((await recordsOf(node, 't'))[1], 10);
+    expect(next).toBeGreaterThan(500_000);
+    expect(next).toBeLessThan(510_000);
+  },
+);
 
 test('a restore rejects any target that already holds data', async () => {
   const site = await Site.open(['snapshots.dir=./snapshots', 'engines.own.use=local-file']);
@@ -333,7 +337,7 @@ test("in a bucket: a failed snapshot is not listed, and a restored node leaves t
   await old.storage.createTopic('orders', { overrides: { archive: { to: 'cold', after: 50, keepLocal: 0 } } });
   await append(old, 'orders', numberedValues('o', 5));
   const instancesOf = async (node) => [
-    ...new Set((await shardOf(node, 'orders').segments()).map((one) => one.instance)),
+    ...new Set((await shardOf(node, 'orders').segments()).flatMap((one) => (one.isGap ? [] : one.instance))),
   ];
   await expect.poll(() => instancesOf(old), POLL_OPTIONS).toEqual(['cold']);
   expect((await command(['snapshot', 'create', 'one'], { node: old })).code).toBe(1);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Client, type Network } from './client.ts';
 import type { ExactlyOnce } from './exactly-once.ts';
-import type { Partition } from './partition.ts';
+import { Partition } from './partition.ts';
 import { outputsOn, TOPICS } from './processor.ts';
 
 /**
@@ -21,7 +21,9 @@ export async function expectRestored(load: ExactlyOnce, restored: Network): Prom
       topics: [{ name: TOPICS.input, partitionIndexes: [index] }],
     });
     client.close();
-    const position = Math.max(0, topics[0].partitions[0].committedOffset);
+    // a processor that had read all its input is now at the end of the restore's gap
+    const inputs = await valuesOf(new Partition(restored, TOPICS.input, index), restored);
+    const position = Math.min(Math.max(0, topics[0].partitions[0].committedOffset), inputs.length);
     positions.push(position);
     for (const [at, { topic, index: shard }] of outputs.entries()) {
       const from = topic === TOPICS.table ? -1 : 0;

@@ -26,8 +26,8 @@ export function describe(topic: TopicWithShards): string {
       shard.index,
       segment.base,
       segment.end ?? '',
-      segment.keptUntil === undefined ? segment.state : `COPY until ${new Date(segment.keptUntil).toISOString()}`,
-      segment.instance,
+      stateText(segment),
+      segment.isGap ? '' : segment.instance,
       segment.epoch,
       segment.bytes,
       segment.id,
@@ -97,4 +97,9 @@ async function isUnknownSubject(call: Call, subject: string): Promise<boolean> {
     // the topic has already been changed, so a user who may not read the subject just gets no note
     return error instanceof RobustError && error.code === 'SUBJECT_UNKNOWN';
   }
+}
+
+function stateText({ state, isGap, keptUntil }: ShardJson['segments'][number]): string {
+  if (isGap) return 'GAP';
+  return keptUntil === undefined ? state : `COPY until ${new Date(keptUntil).toISOString()}`;
 }
