@@ -157,3 +157,13 @@ test("a Kafka group's position at the start of the gap, or inside it, is reporte
   for (const offset of [2, 7, end - 1]) expect(await reported(offset)).toEqual([end, -1, 'kept']);
   expect(await reported(end + 1)).toEqual([end + 1, 1, 'kept']);
 });
+
+test('a transaction that is open before the gap stays hidden while nothing has been written', async () => {
+  const node = await restored(async (old) => {
+    await old.storage.createTopic('jobs');
+    const producer = { id: 7, epoch: 0, sequence: 0 };
+    const record = { timestamp: 1, key: null, value: Buffer.from('open') };
+    await shardOf(old, 'jobs').append([encodeBatch([record], { producer, transactional: true })]);
+  });
+  expect(await shardOf(node, 'jobs').offsets()).toMatchObject({ lastStable: 0 });
+});

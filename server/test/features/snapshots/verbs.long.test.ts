@@ -115,7 +115,9 @@ test('delayed messages, queues and schemas are restored too', async () => {
   // The delayed message is delivered whether it became due before or after the snapshot was taken.
   await expect.poll(() => recordsOf(node, 'jobs'), POLL_OPTIONS).toEqual(['0 1', '1 2', expect.stringMatching(/ 3$/)]);
   expect((await runCli(node, 'later', 'ls')).match(/ jobs /g)).toHaveLength(1);
-  expect((await receive(node, 10)).map(({ value }) => value)).toEqual(['2', '3']);
+  // one response does not span the restore's gap
+  const received = [...(await receive(node, 1)), ...(await receive(node, 10))];
+  expect(received.map(({ value }) => value)).toEqual(['2', '3']);
   expect(await runCli(node, 'schema', 'get', 'job')).toContain('number');
   expect(await runCli(node, 'pub', 'jobs', '"text"')).toMatch(/^SCHEMA_MISMATCH/);
 });

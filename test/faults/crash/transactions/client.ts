@@ -17,7 +17,8 @@ export interface NodeConnection {
 /** The API key and version of each request. */
 export const APIS = {
   Produce: [0, 7],
-  Fetch: [1, 6],
+  // the first version that is moved past a gap at the end of a log
+  Fetch: [1, 11],
   OffsetCommit: [8, 8],
   OffsetFetch: [9, 7],
   CreateTopics: [19, 4],
