@@ -13,6 +13,7 @@ import { confirmedOffsets, type OffsetsOf } from './confirmed-offsets.ts';
 import { MIRROR_CLIENT_ID } from './for-mirror.ts';
 import { checkLeaderEpoch } from './leader-epoch.ts';
 import { openUnlessLate } from './open-unless-late.ts';
+import { reportedEnd } from './reported-end.ts';
 
 type Request = RequestOf<typeof listOffsetsSchema>;
 type Partition = Request['topics'][number]['partitions'][number];
@@ -108,8 +109,11 @@ async function find(
   if (stale !== undefined) return stale;
   const end = isolationLevel === 1 ? offsets.lastStable : offsets.committed;
   switch (requested.timestamp) {
-    case LATEST:
-      return { offset: end, timestamp: -1, leaderEpoch: offsets.epoch };
+    case LATEST: {
+      // a mirror passes the gap, and would take a lower end for a truncation
+      const offset = context.clientId === MIRROR_CLIENT_ID ? end : Math.min(end, reportedEnd(shard.topic, offsets));
+      return { offset, timestamp: -1, leaderEpoch: offsets.epoch };
+    }
     case EARLIEST:
     case EARLIEST_LOCAL:
       return earliest(shard, offsets.logStart, context);

@@ -6,6 +6,7 @@ import { isStorageError, type Shard } from '@robustmq/core';
 import { historyOfEpoch } from '@robustmq/core/internal/recovery';
 import { settlesWithin } from '@robustmq/core/internal/runtime';
 import { MAX_CONCURRENT_CALLS, type RequestContext } from '../api/api.ts';
+import { reportedEnd } from '../fetch/reported-end.ts';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import type { FetchedOffset } from './commands.ts';
 
@@ -25,9 +26,10 @@ export async function pastGaps(
   let isLate = false;
   const move = async ({ one, at, shard }: (typeof asked)[number]): Promise<void> => {
     if (isLate) return;
-    const offset = await endOfGapAt(shard, one.committed.offset);
+    const offset = await equivalentOf(shard, one.committed.offset);
     // the epoch was that of the record before the committed offset
-    if (offset > one.committed.offset) moved[at] = { ...one, committed: { ...one.committed, offset, leaderEpoch: -1 } };
+    if (offset !== one.committed.offset)
+      moved[at] = { ...one, committed: { ...one.committed, offset, leaderEpoch: -1 } };
   };
   const done = context.pace.map(asked, move, MAX_CONCURRENT_CALLS);
   isLate = !(await settlesWithin(context.services.clock, TIMEOUT_MS, done));
@@ -44,10 +46,13 @@ function restoredShard({ topicId, partition }: FetchedOffset, { services }: Requ
   return unavailable === undefined && historyOfEpoch(epoch) > 0 ? storage.shard(topic, partition) : undefined;
 }
 
-async function endOfGapAt(shard: Shard, offset: number): Promise<number> {
+/** A position in the log never passes the end that ListOffsets reports, or its lag would be negative. */
+async function equivalentOf(shard: Shard, offset: number): Promise<number> {
   try {
-    const { gaps = [] } = await shard.offsets();
-    return gaps.reduce((at, { base, end }) => (base <= at && at < end ? end : at), offset);
+    const offsets = await shard.offsets();
+    const { gaps = [], committed } = offsets;
+    const past = gaps.reduce((at, { base, end }) => (base <= at && at < end ? end : at), offset);
+    return past === committed ? reportedEnd(shard.topic, offsets) : past;
   } catch (error) {
     if (isStorageError(error)) return offset;
     throw error;

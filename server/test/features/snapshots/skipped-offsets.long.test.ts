@@ -167,3 +167,23 @@ test('a transaction that is open before the gap stays hidden while nothing has b
   });
   expect(await shardOf(node, 'jobs').offsets()).toMatchObject({ lastStable: 0 });
 });
+
+test('a compacted topic ends at its last record for Kafka, until a new one follows the gap', async () => {
+  const node = await restored((old) => old.storage.createTopic('jobs', { overrides: { cleanup: 'compact' } }));
+  const { committed } = await shardOf(node, 'jobs').offsets();
+  const client = await connectKafka({ kafka: portOf(node, 'kafka') });
+  onTestFinished(() => client.close());
+  const ask = async (api, request, partition, version) => {
+    const topics = partition ? [{ name: 'jobs', partitions: [{ partitionIndex: 0, ...partition }] }] : null;
+    return (await client.call(api, { ...request, topics }, { version })).topics[0].partitions[0];
+  };
+  const group = { groupId: 'g', generationId: -1, memberId: '' };
+  await expect.poll(() => ask('OffsetCommit', group, { committedOffset: 7 }, 7)).toMatchObject({ errorCode: 0 });
+  const positionAndEnd = async () => [
+    (await ask('OffsetFetch', group, undefined, 5)).committedOffset,
+    (await ask('ListOffsets', { replicaId: -1 }, { timestamp: -1 }, 4)).offset,
+  ];
+  expect(await positionAndEnd()).toEqual([2, 2]);
+  await append(node, 'jobs', ['new']);
+  expect(await positionAndEnd()).toEqual([committed, committed + 1]);
+});
