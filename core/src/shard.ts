@@ -181,6 +181,11 @@ export interface ShardOffsets {
    * record below it may have been deleted. Left out unless it is above `logStart`, and in the result of a read.
    */
   readonly expiredTo?: number;
+  /**
+   * @internal An undo would lower the log start to this offset, so a reader that skips records from here on should
+   * remember them. Left out unless it is below `logStart`, and in the result of a read.
+   */
+  readonly keptFrom?: number;
 }
 
 export interface TransactionEnd {

@@ -5,7 +5,7 @@ import type { Promoted, TopicMirror } from './broker/mirrored.ts';
 export interface Topic {
   /** Letters, digits, `.`, `_`, `-`; 1 to 249 characters; not `.` or `..`. */
   readonly name: string;
-  /** A UUID, never reused. */
+  /** A UUID that no other topic gets. A deleted topic that can be restored may return with it. */
   readonly id: string;
   readonly shards: number;
   /** True for topics in which brokers store their own state. Clients can at most read them. */
@@ -29,6 +29,18 @@ export interface Topic {
   readonly mirror?: TopicMirror;
   /** Set if the topic was a mirror. */
   readonly promoted?: Promoted;
+  /** @internal Set once the topic has been deleted and kept, or a removal has been undone. */
+  readonly undo?: UndoState;
+}
+
+/** @internal See `topics/kept-topics.ts`. */
+export interface UndoState {
+  /** Counts the re-creations and undos. Each shard applies the latest one. */
+  readonly turn: number;
+  /** The wall time since which it is deleted. */
+  readonly deletedAt?: number;
+  /** Set if the latest turn is a re-creation by a client, with the settings from before the deletion. */
+  readonly recreated?: { readonly deletedAt: number; readonly overrides: TopicOverrides };
 }
 
 /** A topic's name with each `.` replaced by `_`, as in Kafka's metric names. */

@@ -1,11 +1,18 @@
 import type { TopicRestore } from '@robustmq/core/internal/snapshot';
 import { h } from 'preact';
 import { useState } from 'preact/hooks';
-import type { DeletedTopicJson } from '../src/features/undo/deleted-topics.ts';
+import type { DeletedTopicJson, DeletedTopicsJson } from '../src/features/undo/deleted-topics.ts';
 import { call, url, useJson, useOnce } from './api.ts';
 import { Field, Form, type Values } from './form.ts';
 import { count, size, time } from './format.ts';
 import { link, note, prose, table, type View, whenLoaded } from './layout.ts';
+
+const LOSSES: Readonly<Record<DeletedTopicJson['state'], string>> = {
+  deleted: 'Deleted',
+  removed: 'Records were removed',
+  replaced: 'Deleted, and its name was reused',
+  snapshot: 'Only a snapshot has it',
+};
 
 /** Loads its list only when it is opened, because that reads every snapshot. */
 export function DeletedTopics(): View {
@@ -20,26 +27,29 @@ export function DeletedTopics(): View {
 }
 
 function List(): View {
-  return whenLoaded(useOnce<{ topics: DeletedTopicJson[] }>('GET', url(['deleted-topics'])), ({ topics }) =>
+  return whenLoaded(useOnce<DeletedTopicsJson>('GET', url(['deleted-topics'])), ({ topics, problem }) => [
+    problem && note(`The snapshots could not be searched: ${problem}`, 'bad'),
     table(
       topics,
       {
         Topic: ({ name }) => name,
-        Snapshot: ({ at }) => time(Date.parse(at)),
+        Loss: ({ state }) => LOSSES[state],
+        Since: ({ at }) => time(Date.parse(at)),
         Records: ({ records, goneRecords: gone }) =>
           `${records > 0 ? 'up to ' : ''}${count(records)}${gone > 0 ? ` (${count(gone)} erased or expired)` : ''}`,
         Restore: (one) => (one.records > 0 || one.goneRecords === 0 ? h(Restore, one) : 'No record is left'),
       },
-      'No snapshot has a deleted topic.',
-      ({ name, at }) => `${name} ${at}`,
+      'Nothing to restore.',
+      ({ id }) => id,
     ),
-  );
+  ]);
 }
 
-function Restore({ name, at, isReplaced }: DeletedTopicJson): View {
+function Restore({ name, id, state, at, isReplaced }: DeletedTopicJson): View {
   const [started, setStarted] = useState<string>();
+  const source = state === 'snapshot' ? { topic: name, at } : { topic: state === 'replaced' ? id : name };
   const submit = async ({ as = '' }: Values): Promise<string> => {
-    setStarted((await call<TopicRestore>('POST', url(['topic-restores']), { topic: name, at, as: as.trim() })).name);
+    setStarted((await call<TopicRestore>('POST', url(['topic-restores']), { ...source, as: as.trim() })).name);
     return '';
   };
   if (started !== undefined) return h(Progress, { name: started });

@@ -151,6 +151,8 @@ export class FakeStorage implements StorageAdapter {
     return [...this.topics()].filter((topic) => flatName(topic.name) === flatName(name));
   }
 
+  keptTopic(): undefined {}
+
   async isDeleted(topicId: string): Promise<boolean> {
     return this.topicById(topicId) === undefined;
   }

@@ -36,6 +36,8 @@ export interface ManifestUpdaterOptions extends ManifestSource {
   wake?(): void;
   /** Requests the engine's maintenance, because it may now delete write-ahead objects. */
   released?(): void;
+  /** The ids of the segments that are stored only for an undo. No manifest lists them, so they must not wait for one. */
+  keptForUndo?(): Iterable<string>;
 }
 
 /** Shown to operators. */
@@ -167,9 +169,16 @@ export class ManifestUpdater {
     this.#topicsChanged = true;
     const wasListed = event.type === 'deleted' && this.shards.drop((name) => name.startsWith(`${id}/`));
     if (event.type === 'deleted') this.#contents.others.forget(id);
-    if (!this.urgent.note(event, revision, wasListed || instancesOf(settings).includes(this.#options.instance))) return;
-    // the watch of the chains may lag behind that of the topics
-    if (event.type === 'altered') for (const shard of shardNamesOf(event.topic)) this.touch(shard);
+    const isUrgent = this.urgent.note(
+      event,
+      revision,
+      wasListed || instancesOf(settings).includes(this.#options.instance),
+    );
+    // a topic that returns after its deletion has segments already, and the watch of the chains may lag behind
+    const hasReturned = event.type === 'created' && event.topic.undo !== undefined;
+    if (hasReturned || (isUrgent && event.type === 'altered'))
+      for (const shard of shardNamesOf(event.topic)) this.touch(shard);
+    if (!isUrgent) return;
     this.#wakeWhenDue();
   }
 
@@ -337,7 +346,8 @@ export class ManifestUpdater {
     this.urgent.listed(urgentUpTo);
     const ids = idsOf(topics);
     this.#listed = ids;
-    await this.#options.shelf.listed?.(new Set([...ids, ...this.#kept.map(({ segment }) => segment.id)]));
+    const others = [...this.#kept.map(({ segment }) => segment.id), ...(this.#options.keptForUndo?.() ?? [])];
+    await this.#options.shelf.listed?.(new Set([...ids, ...others]));
     return { number: this.#newest?.number ?? 0, ids, movesUpTo };
   }
 

@@ -60,6 +60,7 @@ export class Manifests {
   /** Loads one topic at a time into `#unlisted`. */
   #loading: Promise<void> = Promise.resolve();
   #watching: Promise<unknown> = Promise.resolve();
+  #keptForUndo: ReadonlySet<string> = new Set();
   #stopListening: (() => void) | undefined;
   /** The signal for the watch, while its start is deferred. */
   #watchLater: AbortSignal | undefined;
@@ -92,6 +93,12 @@ export class Manifests {
     for (const updater of this.#updaters.values()) updater.markTopicsChanged();
   }
 
+  /** Call with the ids of all segments that are stored only for an undo. */
+  keepForUndo(ids: ReadonlySet<string>): void {
+    if (!ids.isSubsetOf(this.#keptForUndo)) for (const updater of this.#updaters.values()) updater.markTopicsChanged();
+    this.#keptForUndo = ids;
+  }
+
   #addUpdater({ name, engine: { shelf } }: EngineInstance): void {
     if (shelf === undefined) return;
     const { meta, clock, random, cluster, intervalMs, pageBytes, metrics, table } = this.#options;
@@ -109,6 +116,7 @@ export class Manifests {
       topicsRevision: () => table.revision,
       wake: () => this.#options.wake(name),
       released: () => this.#options.released?.(),
+      keptForUndo: () => this.#keptForUndo,
       archives: () => this.instances,
       written: metrics.counter('robust_archive_manifests_total', 'Manifests written to the store', labels),
       failures: metrics.counter(

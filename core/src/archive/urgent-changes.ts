@@ -90,12 +90,14 @@ export class UrgentChanges {
     const before = this.#topics.get(topic.id);
     if (type === 'deleted') return this.#topics.delete(topic.id) || usesStore;
     if (usesStore || before !== undefined) this.#topics.set(topic.id, topic);
-    return before !== undefined && !isDeepStrictEqual(essentialsOf(before), essentialsOf(topic));
+    // a deleted topic has returned
+    if (before === undefined) return usesStore && topic.undo !== undefined;
+    return !isDeepStrictEqual(essentialsOf(before), essentialsOf(topic));
   }
 }
 
 /** A mirror stores some records as sealed segments, which a restore finds only through a manifest. */
 function essentialsOf(topic: Topic): unknown[] {
   const { settings, promoted } = topic;
-  return [settings.retention, settings.cleanup, promoted?.at, getTopicHold(topic)?.id];
+  return [settings.retention, settings.cleanup, promoted?.at, getTopicHold(topic)?.id, topic.undo?.turn];
 }

@@ -69,8 +69,7 @@ export async function recordBackedUp(
   const stored = new Map<string, readonly KnownRetention[]>([...current.keys()].map((id) => [id, []]));
   for await (const { key, value } of rowsOf(writer.meta, `${KEY}/`))
     stored.set(key.slice(KEY.length + 1), topicCodec.decode(value, key).known);
-  const puts: Put[] =
-    stored.size > 0 || (await readKeep(writer.meta)) ? [{ key: KEY, value: keepCodec.encode(keep) }] : [];
+  const puts: Put[] = [{ key: KEY, value: keepCodec.encode(keep) }];
   for (const [id, before] of stored) {
     const [key, retention] = [`${KEY}/${id}`, current.get(id)];
     const same = before.find((one) => one.until === undefined && isDeepStrictEqual(one.retention, retention));

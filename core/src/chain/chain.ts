@@ -14,6 +14,7 @@ import { hasLinks } from '../batch/transactions/control-batch.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { countWhile } from '../runtime/search.ts';
 import type { SegmentInfo } from '../shard.ts';
+import type { Expiry, Removal } from './removals.ts';
 import { isUnmarkedSkip } from './stored/unmarked-skips.ts';
 
 export interface HeadRow {
@@ -35,6 +36,11 @@ export interface HeadRow {
   /** The latest gaps that were copied from another log. They lie within sealed segments, so no row shows them. */
   readonly copiedGaps?: readonly { readonly base: number; readonly end: number }[];
   readonly mirror?: MirrorHead;
+  /** Oldest first. */
+  readonly removals?: readonly Removal[] | undefined;
+  /** What the shard has last applied of its topic: its `undo.turn`, and the settings by which records expire. */
+  readonly turn?: number;
+  readonly expiry?: Expiry;
 }
 
 /** In the head row of a mirrored shard. */
@@ -149,6 +155,9 @@ export const headCodec: RowCodec<HeadRow> = rowCodec<HeadRow>('H', 1, (json) => 
   ...(json.expiredTo !== undefined && { expiredTo: requireInteger(json, 'expiredTo') }),
   ...(json.trimmedAt !== undefined && { trimmedAt: requireInteger(json, 'trimmedAt') }),
   ...(typeof json.trims === 'object' && { trims: json.trims as NonNullable<HeadRow['trims']> }), // only `trimTo` writes it
+  ...(Array.isArray(json.removals) && { removals: json.removals }),
+  ...(json.turn !== undefined && { turn: requireInteger(json, 'turn') }),
+  ...(typeof json.expiry === 'object' && { expiry: json.expiry as Expiry }), // only `expiryOf` makes it
   ...(Array.isArray(json.copiedGaps) && { copiedGaps: json.copiedGaps }),
   ...(typeof json.mirror === 'object' && json.mirror !== null && { mirror: json.mirror }),
 }));

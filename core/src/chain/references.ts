@@ -9,7 +9,7 @@ import type { Meta } from '../meta/port.ts';
 import type { Put } from '../meta/put-all.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { type SegmentRow, segmentIdPrefix, segmentKey } from './chain.ts';
+import { CHAINS, type SegmentRow, segmentCodec, segmentIdPrefix, segmentKey } from './chain.ts';
 
 export const REFERENCES = 'cluster/references/';
 
@@ -56,6 +56,17 @@ export function borrowed(topicId: string, shard: number, rows: readonly SegmentR
 export function creatorKey(id: string): string {
   const [topic = '', shard, seq] = id.split('-');
   return segmentKey(topic.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-'), Number(shard), Number(seq));
+}
+
+/** The ids of those segments that are still in the chain that created them. */
+export async function inCreatorsChains(meta: Meta, references: readonly StoredReference[]): Promise<Set<string>> {
+  const ids = new Set<string>();
+  for (const topicId of new Set(references.map(({ reference }) => creatorKey(reference.row.id).split('/')[1])))
+    for await (const { key, value } of rowsOf(meta, `${CHAINS}${topicId}/`)) {
+      const { id, state } = segmentCodec.decode(value, key);
+      if (state === 'SEALED') ids.add(id);
+    }
+  return ids;
 }
 
 /** One reference for each segment that is kept for backups, and that no restored topic uses. */

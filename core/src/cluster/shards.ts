@@ -12,7 +12,7 @@ import type { LogEnvironment } from '../shard/log-parts.ts';
 import { LogShard } from '../shard/shard.ts';
 import type { Topic } from '../topic.ts';
 import { unknownTopic } from '../topics/changes.ts';
-import type { TopicTable } from '../topics/table.ts';
+import type { TopicView } from '../topics/table.ts';
 import { Followers } from './followers.ts';
 import { OpenAhead } from './open-ahead.ts';
 import { RoutedShard } from './routed-shard.ts';
@@ -22,7 +22,7 @@ const OPEN_CONCURRENCY = 64;
 
 export class Shards {
   readonly #environment: LogEnvironment;
-  readonly #table: TopicTable;
+  readonly #table: TopicView;
   readonly #allocateProducerId: () => Promise<number>;
   /** By topic id. */
   readonly #shards = new Map<string, LogShard[]>();
@@ -42,7 +42,7 @@ export class Shards {
     },
   };
 
-  constructor(environment: LogEnvironment, table: TopicTable, allocateProducerId: () => Promise<number>) {
+  constructor(environment: LogEnvironment, table: TopicView, allocateProducerId: () => Promise<number>) {
     this.#environment = environment;
     this.#allocateProducerId = allocateProducerId;
     this.#table = table;

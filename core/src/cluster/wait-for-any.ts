@@ -73,7 +73,8 @@ async function waitLocally(
   for (let left = options.maxWaitMs; left > 0 && options.signal?.aborted !== true; left = until - clock.monotonic()) {
     const hasArrived = logs.some(
       ({ log, from, isolation }) =>
-        (log.isOpen && (log.endFor(isolation) > from || log.logStart > from)) || log.refusal() !== undefined,
+        (log.isOpen && (log.endFor(isolation) > from || log.logStart > from)) ||
+        (log.deletion ?? log.refusal()) !== undefined,
     );
     if (hasArrived) return;
     await new Waiter(sets, deadlines, left, options.signal).done;

@@ -24,6 +24,7 @@ export { Readers } from '../shard/readers/readers.ts';
 export { readInto, readRecent, submit } from '../shard/shortcuts.ts';
 export { isVisibleToReaders } from '../shard/state/committed-records.ts';
 export { maxRunLength, mergeWindowsAt } from '../shard/upkeep/grouping.ts';
+export { canUndo } from '../shard/upkeep/removals.ts';
 export type { DescribedSegment } from '../shard/upkeep/waits.ts';
 export { AppendFences } from '../shard/write/append-fences.ts';
 export type { AppendListener } from '../shard/write/append-listener.ts';

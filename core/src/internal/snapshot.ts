@@ -12,7 +12,7 @@ export {
 } from '../snapshot/catalog.ts';
 export { discardingInstance, dryRunSnapshot, readOnlyStore } from '../snapshot/dry-run.ts';
 export { SnapshotFolder } from '../snapshot/folder.ts';
-export { type SnapshotManifest, timeOfName } from '../snapshot/format.ts';
+export { type SavedTopic, type SnapshotManifest, timeOfName } from '../snapshot/format.ts';
 export type { ArchiveTier } from '../snapshot/live-archives.ts';
 export { type ChosenSnapshot, newestSnapshot } from '../snapshot/origin.ts';
 export { pruneSnapshots, surplusSnapshots } from '../snapshot/prune.ts';
@@ -29,11 +29,11 @@ export type { ScheduleRow } from '../snapshot/scheduled/row.ts';
 export { SnapshotSchedule } from '../snapshot/scheduled/schedule.ts';
 export type { TableRestore, TableRestored } from '../snapshot/table-rows.ts';
 export { type TakeOptions, type TakeProgress, takeSnapshot } from '../snapshot/take.ts';
-export { chooseSnapshot } from '../snapshot/topic/choose.ts';
 export { type Copies, type CopySearch, copiesOf } from '../snapshot/topic/copies.ts';
 export {
   countSaved,
   type FoundTopic,
+  findTopic,
   keptTopics,
   newestFirst,
   type SavedCounts,

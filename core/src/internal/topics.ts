@@ -13,4 +13,5 @@ export { protectionRefusal, refuseIfProtected } from '../topics/protection.ts';
 export { firstNewOffset, hasAllOf, originalOf, restoredEndsOf, startAfterRestore } from '../topics/restored-start.ts';
 export { isShardLimitError } from '../topics/shard-limit.ts';
 export { tableStoreError, unsharedDirectoryError } from '../topics/table-store.ts';
+export type { Kept } from '../topics/undo.ts';
 export { checkTopicName } from '../topics/validate.ts';

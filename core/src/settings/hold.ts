@@ -38,10 +38,14 @@ export interface HoldOwner {
   deleteWhenRead(topic: Topic, remove: () => Promise<void>): Promise<void>;
 }
 
-/** With `erase`, no segment is kept for backups. With `ifUnchanged`, a change during the call makes it fail. */
+/**
+ * With `erase`, no segment is kept for backups. With `isFinal`, the topic is not kept for an undo. With `ifUnchanged`,
+ * a change during the call makes it fail.
+ */
 export type DeleteOptions =
   | (NonNullable<Parameters<StorageAdapter['deleteTopic']>[1]> & {
       readonly erase?: boolean;
+      readonly isFinal?: boolean;
       readonly ifUnchanged?: boolean;
     })
   | undefined;

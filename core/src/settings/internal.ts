@@ -90,3 +90,8 @@ export function internalEngine(
   const isLocalFile = (name: string): boolean => engines.get(name)?.definition.name === 'local-file';
   return isLocalFile(defaultEngine) ? defaultEngine : ([...engines.keys()].find(isLocalFile) ?? defaultEngine);
 }
+
+/** Whether Kafka Streams deletes the topic's records as soon as it has processed them. */
+export function isPurgedByStreams(name: string): boolean {
+  return /-(repartition|subscription-(registration|response)-topic)$|-SUBSCRIPTION-[A-Z]+-\d+-topic$/.test(name);
+}

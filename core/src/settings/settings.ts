@@ -28,7 +28,7 @@ const LARGE_MESSAGE_BYTES = 16 * 1024 * 1024;
  */
 export const DURABLE_ANNOTATION = 'robust.durable';
 
-const SETTING_PATHS = [
+export const SETTING_PATHS: readonly string[] = [
   'engine',
   'engineSettings',
   'shards',

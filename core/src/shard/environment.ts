@@ -10,6 +10,7 @@ import type { Counter } from '../runtime/world.ts';
 import type { Holds } from '../settings/hold.ts';
 import type { Topic } from '../topic.ts';
 import type { Origin, Pause, Tiers } from './features.ts';
+import type { KeepTime } from './keep-time.ts';
 import type { StorageOptions, StorageTuning } from './options.ts';
 import type { Pins } from './pins.ts';
 import type { ColdReads } from './read/cold-reads.ts';
@@ -32,6 +33,7 @@ export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'polic
   readonly pause: Pause;
   readonly tiers: Tiers;
   readonly shortage: SpaceShortage;
+  readonly keepTime: KeepTime;
   readonly guards: AppendGuards;
   readonly fences: AppendFences;
   readonly holds: Holds;

@@ -20,6 +20,8 @@ export interface LogView extends ChainView {
   readonly phase: Phase;
   readonly epoch: number;
   readonly unavailable: StorageError | undefined;
+  readonly awaitsCut: boolean;
+  readonly isHidden: boolean;
   readonly gaps: ChainRows['gaps'];
   readonly copies: Copies;
   /** By segment, and apart from those of merges, which a failed move must not delay. */

@@ -29,6 +29,18 @@ export class SpaceShortage {
     return this.#endsAt.has(instance);
   }
 
+  /** Also true for a disk while that of another node may be full. */
+  affectsOnAnyNode(instance: string): boolean {
+    const found = this.#options.engines.get(instance);
+    return this.affects(instance) || (found !== undefined && isOnDisk(found) && this.#isAnyDiskImpaired);
+  }
+
+  /** A full node gives up its shards, so other nodes delete its replicas. */
+  get #isAnyDiskImpaired(): boolean {
+    const { cluster } = this.#options;
+    return [...(cluster?.nodes() ?? [])].some(([id]) => cluster?.impairmentOf(Number(id)) === 'disk');
+  }
+
   /** A full store takes no manifest, so deleted and expired records must leave it although the last one lists them. */
   isStoreFull(instance: string): boolean {
     const found = this.#options.engines.get(instance);
@@ -37,15 +49,12 @@ export class SpaceShortage {
 
   /** Call periodically. */
   update(): void {
-    const { engines, cluster, clock } = this.#options;
+    const { engines, clock } = this.#options;
     const now = clock.monotonic();
     for (const [name, endsAt] of this.#endsAt) if (endsAt <= now) this.#endsAt.delete(name);
     // instances usually share a disk, and an idle one does not notice that it is full
     const isOwnDiskFull = [...engines.values()].some((one) => isOnDisk(one) && one.health.status === 'full');
-    // a full node gives up its shards, so other nodes delete its replicas
-    const isAnyDiskImpaired = [...(cluster?.nodes() ?? [])].some(
-      ([id]) => cluster?.impairmentOf(Number(id)) === 'disk',
-    );
+    const isAnyDiskImpaired = this.#isAnyDiskImpaired;
     for (const instance of engines.values()) {
       const isFull = isOnDisk(instance) ? isOwnDiskFull : instance.health.status === 'full';
       if (isFull || (isAnyDiskImpaired && instance.capabilities.durability === 'quorum'))

@@ -91,8 +91,6 @@ export interface SavedTopic {
   readonly overrides: TopicOverrides;
   readonly settings: TopicSettings;
   readonly shards: readonly SavedShard[];
-  /** The latest `HeadRow.trims.last` of its shards. */
-  readonly trimmedAt?: number;
   readonly lowered?: Lowered | undefined;
   readonly mirror?: MirrorRow | undefined;
   readonly promoted?: Promoted | undefined;

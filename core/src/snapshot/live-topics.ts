@@ -34,14 +34,16 @@ export async function readTopics(cluster: LiveCluster, beforeCut: readonly Topic
   const mirrors = new Set(beforeCut.flatMap(({ id, stored }) => (stored.mirror ? id : [])));
   const topics: TopicAtCut[] = [];
   for await (const { key, value } of rowsOf(meta, TOPICS)) {
-    const { id, name, shards, overrides, mirror, promoted, lowered } = topicCodec.decode(value, key);
+    const { id, name, shards, overrides, mirror, promoted, lowered, undo } = topicCodec.decode(value, key);
+    if (undo?.deletedAt !== undefined) continue;
     if (name === NAME_INDEX_TOPIC) continue; // rebuilt from the log
     if (mirror === undefined && mirrors.has(id)) throw snapshotDisturbedError(`the mirror ${name} was promoted`);
     await unlessDeleted(cluster, id, async () => {
       const topic = await withRetries(cluster, name, async () => {
         const known = storage.topicById(id);
         if (known !== undefined && known.shards >= shards) return known;
-        const retryable = !(await storage.isDeleted(id));
+        const retryable =
+          !(await storage.isDeleted(id)) && (storage.keptTopic(id)?.undo?.turn ?? -1) < (undo?.turn ?? 0);
         throw new StorageError('TOPIC_UNKNOWN', 'this node does not know the topic yet', { retryable });
       });
       topics.push({ ...topic, overrides, stored: { mirror, promoted, lowered } });
@@ -59,7 +61,7 @@ export async function unlessDeleted(
   try {
     await work();
   } catch (error) {
-    if (!(await storage.isDeleted(topicId).catch(() => false))) throw error;
+    if (!storage.keptTopic(topicId) && !(await storage.isDeleted(topicId).catch(() => false))) throw error;
   }
 }
 

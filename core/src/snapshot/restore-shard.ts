@@ -41,6 +41,8 @@ export interface RestoreShardOptions {
   readonly abortsOpen?: boolean;
   /** Continues above all offsets that the old cluster may have assigned. */
   readonly skipsOffsets: boolean;
+  /** The offset to skip to, if it is known that no client has a higher one. */
+  readonly nextOffset?: number | undefined;
   /** The snapshot's own state of the shard, unless a later one is known. */
   readonly lastSeen?: LastSeen | undefined;
   readonly topic: Topic;
@@ -108,7 +110,8 @@ export async function restoreShard(plan: PlannedShard, options: RestoreShardOpti
   if (options.skipsOffsets) {
     // a shard that no snapshot could read may have any end
     const ms = seen.at === 0 ? Number.POSITIVE_INFINITY : Math.max(0, now - seen.at);
-    const next = offsetAfter(Math.max(chain.end, listed.reserved, seen.end), peak, { ...skips, ms });
+    const next =
+      options.nextOffset ?? offsetAfter(Math.max(chain.end, listed.reserved, seen.end), peak, { ...skips, ms });
     fillTo(next, { ...empty, epoch: last.epoch }, { leftBy: skips.procedure });
   }
   const epoch = parts.reduce((highest, part) => Math.max(highest, part.epoch), Math.max(bounds.epoch, listed.epoch));

@@ -42,7 +42,6 @@ export interface ShardCopy {
   hasTimedOut?: boolean;
   /** It may have been trimmed by mistake since the last finished snapshot. */
   isTrimmed?: boolean;
-  trimmedAt?: number | undefined;
   /** The log start at the last cut. `bounds` has a later one if the shard was trimmed while it was being copied. */
   cutStart?: number;
   /** The wall time at which it last lacked records for no known reason. */
@@ -153,8 +152,10 @@ export class ShardCopier {
       blobs.put(bytes).catch((cause: unknown) => Promise.reject(new StoreFailure('the store failed', { cause })));
     const mayLeaveOut = !isAlwaysCopied(topic);
     if (logStart > (copy.cutStart ?? copy.bounds.logStart)) copy.isTrimmed ||= this.#mayBeMistake(topic, copy, found);
+    // after an undo, the copy of the segment in which the log began lacks its first records
+    const savedFrom = Math.max(copy.cutStart ?? 0, copy.bounds.logStart);
+    if (logStart < savedFrom) copy.unused = (copy.unused ?? copy.segments).filter(({ base }) => base >= savedFrom);
     copy.cutStart = logStart;
-    copy.trimmedAt = found.trims?.last;
     const copied = (segments: readonly SavedSegment[]): void => {
       const reached = segments.at(-1)?.end ?? 0;
       if (isCompacted(topic) || reached < Math.max(copy.bounds.end, logStart + 1))

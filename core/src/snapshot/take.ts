@@ -210,7 +210,10 @@ class SnapshotAttempt {
     const topic = this.#parts.earlier.get(id);
     try {
       for (const [index, segments] of topic ? await this.#parts.folder.segments(topic) : [])
-        copyOf(this.#copies, shardKey(id, index)).unused = segments;
+        Object.assign(copyOf(this.#copies, shardKey(id, index)), {
+          unused: segments,
+          cutStart: topic?.shards[index]?.logStart,
+        });
     } catch (error) {
       if (!isDamage(error)) throw error;
     }

@@ -21,7 +21,7 @@ import { DeletedTopics } from '../topics/deleted-topics.ts';
 import type { KeptSegments } from '../topics/kept-segments.ts';
 import { ScanSchedule } from '../topics/scan-schedule.ts';
 import { followSegmentConfigs } from '../topics/segment-configs.ts';
-import type { TopicTable } from '../topics/table.ts';
+import type { TopicTable, TopicView } from '../topics/table.ts';
 import { EngineMaintenance } from './engine-maintenance.ts';
 import { ErasureChecks } from './erasure-checks.ts';
 import { absentEngine, MANIFEST_LOOP } from './status.ts';
@@ -71,7 +71,7 @@ export class Background {
   readonly rounds: Rounds;
   readonly #options: BackgroundOptions;
   readonly #environment: ShardEnvironment;
-  readonly #table: TopicTable;
+  readonly #table: TopicView;
   readonly configs: (instance: string) => SegmentConfigs;
   /** Aborted as soon as the node begins to stop. Engine maintenance is cancelled, and resumes after the next start. */
   readonly #stopping = new AbortController();
@@ -88,18 +88,19 @@ export class Background {
   readonly #drops: Lanes<string>;
   readonly #reliefs: Lanes<string>;
   #repeatedUpkeep: Promise<void> | undefined;
+  #keepTimeRead: Promise<void> | undefined;
   #expeditedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: BackgroundOptions) {
     const { environment, table, manifests } = options;
     this.#options = options;
     this.#environment = environment;
-    this.#table = table;
-    this.configs = followSegmentConfigs(table);
+    this.#table = table.stored;
+    this.configs = followSegmentConfigs(table.stored);
     const { clock, logger, tuning } = environment;
     const { maintenanceIntervalMs } = tuning;
     this.#engines = new EngineMaintenance(environment, this.configs, this.#stopping.signal);
-    this.#deletedTopics = new DeletedTopics({ ...environment, signal: this.#stopping.signal }, (topicId) =>
+    this.#deletedTopics = new DeletedTopics({ ...environment, signal: this.#stopping.signal }, table, (topicId) =>
       this.runFor('upkeep', topicId),
     );
     this.#erasure = new ErasureChecks(environment, () => {
@@ -282,6 +283,8 @@ export class Background {
   }
 
   async #planUpkeep(): Promise<void> {
+    // not awaited, since upkeep must go on while Meta is unavailable
+    this.#keepTimeRead ??= this.#readKeepTime();
     await this.#forEachLog((log) => {
       if (this.#environment.shortage.affectsAny && (log.open ?? log.rows[0] ?? log.deleting[0]) !== undefined)
         this.#upkeeps.add(FREEING_LANE + laneOf(log), log, () => this.#upkeep(log, freeSpace));
@@ -291,6 +294,11 @@ export class Background {
     await this.#deletedTopics.sweep();
     await this.#planDrops();
     this.#options.kept.runIfDue();
+  }
+
+  async #readKeepTime(): Promise<void> {
+    await this.#environment.keepTime.refresh().catch(() => {}); // the next round tries again
+    this.#keepTimeRead = undefined;
   }
 
   async #planEngines(): Promise<void> {

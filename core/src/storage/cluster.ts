@@ -54,8 +54,8 @@ export class StorageCluster {
   async join(): Promise<void> {
     const { cluster } = this.#environment;
     if (cluster === undefined) return;
-    const topics = (): Iterable<Topic> => this.#parts.table.all();
-    const topicById = (id: string): Topic | undefined => this.#parts.table.byId(id)?.topic;
+    const topics = (): Iterable<Topic> => this.#parts.table.stored.all();
+    const topicById = (id: string): Topic | undefined => this.#parts.table.stored.byId(id)?.topic;
     await refuseStrandedRecords({ ...this.#environment, cluster, topics, topicById }, this.#environment.traits);
     this.member = await Member.join({
       ...this.#options,
@@ -65,7 +65,7 @@ export class StorageCluster {
       clock: this.#clock,
       topics,
       topicById,
-      onTopicChanged: (listener) => this.#parts.table.listen(({ topic }) => listener(topic.id)),
+      onTopicChanged: (listener) => this.#parts.table.stored.listen(({ topic }) => listener(topic.id)),
       replaced: (error) => {
         this.replaced = error;
         for (const log of this.#parts.shards.logs()) log.stop(error);

@@ -4,6 +4,7 @@ import { originOf } from '../mirror/origin.ts';
 import { loopUtilization } from '../runtime/system.ts';
 import { Holds } from '../settings/hold.ts';
 import { DEFAULT_TUNING, type ShardEnvironment } from '../shard/environment.ts';
+import { KeepTime } from '../shard/keep-time.ts';
 import type { LogEnvironment } from '../shard/log-parts.ts';
 import type { StorageOptions } from '../shard/options.ts';
 import { Pins } from '../shard/pins.ts';
@@ -42,6 +43,7 @@ export function shardEnvironment(
     originOf,
     Copier,
     shortage: new SpaceShortage({ engines: options.engines, cluster: own.cluster, clock: options.clock }),
+    keepTime: new KeepTime({ ...options, clock: own.clock }),
     guards: new AppendGuards(),
     fences: new AppendFences(options.clock, appending),
     holds: new Holds(),

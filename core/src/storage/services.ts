@@ -7,6 +7,7 @@ import type { Pins } from '../shard/pins.ts';
 import type { Readers } from '../shard/readers/readers.ts';
 import type { AppendFences } from '../shard/write/append-fences.ts';
 import type { KeptSegments } from '../topics/kept-segments.ts';
+import type { Undo } from '../topics/undo.ts';
 
 /** The parts of a node's storage that this repository's packages use, and that plug-ins do not see. */
 export interface StorageServices {
@@ -15,6 +16,9 @@ export interface StorageServices {
   readonly pins: Pins;
   readonly fences: AppendFences;
   readonly keptSegments: KeptSegments;
+  readonly keptTopics: Undo;
+  /** See `TopicChanges.releaseName`. */
+  releaseName(name: string): Promise<void>;
   readonly restoreChecks: RestoreChecks;
   readonly schemaCopies: SchemaCopies;
   readonly mirrors: Mirrors;

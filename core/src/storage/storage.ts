@@ -61,6 +61,7 @@ import { shardLimitWarnings } from '../topics/shard-limit.ts';
 import { StoredBytes } from '../topics/stored.ts';
 import { TopicTable } from '../topics/table.ts';
 import { topicEvents } from '../topics/topic-events.ts';
+import { Undo } from '../topics/undo.ts';
 import { Background } from './background.ts';
 import { StorageCluster } from './cluster.ts';
 import { shardEnvironment } from './environment.ts';
@@ -159,13 +160,17 @@ class NodeStorage implements InternalStorage {
     pins.inShards.set('unlisted copy', UNLISTED_COPY_PIN);
     const isListed = (segment: { readonly instance: string; readonly id: string }) =>
       !this.#manifests.mayDelete(segment);
-    const kept = new KeptSegments(this.#environment, isListed);
+    const kept = new KeptSegments(this.#environment, isListed, async () => {
+      const rows = await this.services.keptTopics.segments();
+      this.#manifests.keepForUndo(new Set(rows.map(({ id }) => id)));
+      return rows;
+    });
     // a manifest may list a segment with references for another topic, and a chain that drops it does not delete it
     pins.inStores.set('manifest', (one) => !kept.ids.has(one.id) && isListed(one) && "the archive's next manifest");
     pins.inStores.set('lease', ({ instance }) => this.#isSpared(instance, options) && "the store's previous owner");
     this.#table = new TopicTable(options, policyFor(options.policy, options.engines));
     this.#producerIds = new ProducerIds(options.meta, options.random, () => this.services.mirrors.hasSources);
-    this.#shards = new Shards(this.#environment, this.#table, () => this.#producerIds.next());
+    this.#shards = new Shards(this.#environment, this.#table.stored, () => this.#producerIds.next());
     this.placement = new NodePlacement(this.#environment, {
       table: this.#table,
       stored: new StoredBytes(this.#environment, (id, index) => this.#shards.log(id, index)),
@@ -193,6 +198,8 @@ class NodeStorage implements InternalStorage {
       pins,
       fences,
       keptSegments: kept,
+      keptTopics: new Undo(this.#environment, this.#table, kept),
+      releaseName: (name) => this.#changes.releaseName(name),
       restoreChecks: this.#manifests.checks,
       schemaCopies: this.#manifests.schemas,
       mirrors: new Mirrors(this.#environment, this.#table, this.#changes, this.#shards, listed),
@@ -250,7 +257,7 @@ class NodeStorage implements InternalStorage {
     // clocks
     await this.#cluster.join();
     await this.#manifests.start(this.#stopping.signal);
-    this.#table.listen((event) => this.#topicChanged(event));
+    this.#table.stored.listen((event) => this.#topicChanged(event));
     for (const instance of this.#environment.engines.values()) this.#watchHealth(instance);
     this.#background.start();
     this.#isStarted = true;
@@ -328,7 +335,7 @@ class NodeStorage implements InternalStorage {
       if (this.topic(name)?.id !== topic.id) throw unknownTopic(name);
       if (options?.ifUnchanged === true && this.topic(name) !== topic)
         throw new StorageError('META_GUARD_FAILED', `topic ${name} was changed concurrently`, { retryable: true });
-      await this.#changes.delete(name, options?.erase);
+      await this.#changes.delete(name, options);
       await this.#manifests.waitUntilListed(topic);
       this.#background.runFor('upkeep', topic.id);
     };
@@ -341,6 +348,10 @@ class NodeStorage implements InternalStorage {
 
   topicById(id: string): Topic | undefined {
     return this.#table.byId(id)?.topic;
+  }
+
+  keptTopic(id: string): Topic | undefined {
+    return this.topicById(id) === undefined ? this.#table.stored.byId(id)?.topic : undefined;
   }
 
   topicsAlike(name: string): Iterable<Topic> {
@@ -421,10 +432,11 @@ class NodeStorage implements InternalStorage {
 
   async shardFor(topicId: string, index: number, epoch: number): Promise<Shard> {
     const { cluster, nodeId } = this.#environment;
+    // for a kept topic too, since the other node may have seen it return
     const isBehind = (): boolean =>
       (cluster?.ownerOf(topicId, index)?.epoch ?? epoch) < epoch || index >= (this.topicById(topicId)?.shards ?? 0);
     await this.#waitForWatch(isBehind);
-    const topic = this.topicById(topicId);
+    const topic = this.#table.stored.byId(topicId)?.topic;
     if (topic === undefined) throw unknownTopic(topicId);
     const owner = cluster?.ownerOf(topicId, index);
     if (cluster !== undefined && owner?.node !== nodeId) throw notOwner(`${topic.name}/${index}`, owner);
@@ -551,7 +563,7 @@ class NodeStorage implements InternalStorage {
     const environment = this.#environment;
     const { cluster } = environment;
     if (cluster === undefined || this.#cluster.replaced !== undefined) return;
-    const topicById = (id: string): Topic | undefined => this.#table.byId(id)?.topic;
+    const topicById = (id: string): Topic | undefined => this.#table.stored.byId(id)?.topic;
     const log = (topic: Topic, index: number): ShardLog => this.#shards.shard(topic, index).log;
     const hasOpenSegment = (id: string, index: number): boolean => this.#shards.log(id, index)?.open !== undefined;
     await handOverInBatches({ environment, cluster, topicById, hasOpenSegment, log }, timeoutMs, batchShards);
@@ -621,12 +633,22 @@ class NodeStorage implements InternalStorage {
       if (this.#isStarted && this.#environment.cluster?.isController === true) this.#background.runFor('upkeep', id);
     } else {
       this.#background.scans.add(id);
+      if (event.topic.undo !== undefined) this.#turned(event.topic);
       // unopened shards cannot wait for the next periodic scan, and this node may not know that their store is full
       const mayFreeStore = event.type === 'altered' && this.placement.isArchived(event.topic);
       if (this.#isStarted && (mayFreeStore || event.topic.settings.archive.within !== undefined))
         this.#background.runFor('scan', id);
       this.#cluster.member?.scheduleAssignment(id);
     }
+  }
+
+  /** The topic may have been deleted, created again or restored. */
+  #turned({ id, undo }: Topic): void {
+    if (undo?.deletedAt !== undefined) this.#environment.fences.releaseAll(id);
+    if (!this.#isStarted) return;
+    this.services.keptSegments.changed();
+    this.#background.runFor('scan', id);
+    this.#background.runFor('upkeep', id);
   }
 
   /** A key-value store deletes at once. An object engine delays that itself after a takeover. */

@@ -7,8 +7,9 @@ import { deletionTime } from '../runtime/deletion-clock.ts';
 import { maxCompactionStepMs } from '../settings/tiers.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import { isNeighbor, isPartlyTrimmed, trimDueAt } from '../shard/upkeep/erasure.ts';
+import { isBehind } from '../shard/upkeep/removals.ts';
 import type { TopicSettings } from '../topic.ts';
-import type { TopicTable } from '../topics/table.ts';
+import type { TopicView } from '../topics/table.ts';
 
 export interface ScanOptions {
   /** All topics if absent. */
@@ -24,13 +25,13 @@ export interface ScanOptions {
 /** Yields the unopened shards that have a segment to recover, move or delete, or one that is past its retention. */
 export async function* unopenedShardsWithWork(
   environment: ShardEnvironment,
-  table: TopicTable,
+  table: TopicView,
   options: ScanOptions,
 ): AsyncGenerator<{ topicId: string; shard: number }> {
   /** The log starts of the shards that have no recorded trim, by `<topic id>/<shard>`. */
   const logStarts = new Map<string, number>();
   for (const prefix of options.topicIds?.map((id) => `shard/${id}/`) ?? ['shard/'])
-    yield* unopenedWithTrimmedRecords(prefix, environment, options, logStarts);
+    yield* unopenedWithTrimmedRecords(prefix, environment, table, options, logStarts);
   for (const prefix of options.topicIds?.map((id) => `chain/${id}/`) ?? ['chain/'])
     yield* unopenedUnderPrefix(prefix, environment, table, options, logStarts);
 }
@@ -38,10 +39,12 @@ export async function* unopenedShardsWithWork(
 async function* unopenedWithTrimmedRecords(
   prefix: string,
   environment: ShardEnvironment,
+  table: TopicView,
   options: ScanOptions,
   logStarts: Map<string, number>,
 ): AsyncGenerator<{ topicId: string; shard: number }> {
   if (options.signal.aborted) return;
+  const isKeeping = (await environment.keepTime.refresh()) > 0;
   for await (const page of pagesOf(environment.meta, { prefix })) {
     for (const { key, value } of page.entries) {
       const [, topicId = '', shardText = ''] = key.split('/');
@@ -51,7 +54,10 @@ async function* unopenedWithTrimmedRecords(
       if (head.logStart > 0 && head.trimmedAt === undefined) logStarts.set(`${topicId}/${shardText}`, head.logStart);
       const dueAt = trimDueAt(environment, head);
       const mayFreeSpace = head.trimmedAt !== undefined && environment.shortage.affectsAny;
-      if (mayFreeSpace || dueAt <= environment.clock.wall()) yield { topicId, shard };
+      const topic = table.byId(topicId)?.topic;
+      const mayUndo =
+        head.removals !== undefined || (topic !== undefined && (isKeeping || !!topic.undo) && isBehind(head, topic));
+      if (mayFreeSpace || mayUndo || dueAt <= environment.clock.wall()) yield { topicId, shard };
       else options.dueAt(topicId, dueAt);
     }
     if (options.signal.aborted) return;
@@ -61,7 +67,7 @@ async function* unopenedWithTrimmedRecords(
 async function* unopenedUnderPrefix(
   prefix: string,
   environment: ShardEnvironment,
-  table: TopicTable,
+  table: TopicView,
   options: ScanOptions,
   logStarts: ReadonlyMap<string, number>,
 ): AsyncGenerator<{ topicId: string; shard: number }> {

@@ -5,8 +5,10 @@ import type { MirrorRow, TopicMirror } from '../broker/mirrored.ts';
 import { liveKey } from '../chain/chain.ts';
 import { checkEnginesEverywhere, nodesLacking } from '../membership/engines-everywhere.ts';
 import { refuseLocalTopic } from '../membership/local-topics.ts';
+import type { Put } from '../meta/put-all.ts';
 import { isStorageError, messageWithHint, StorageError } from '../runtime/errors.ts';
 import { deletesMore } from '../settings/deletes-more.ts';
+import type { DeleteOptions } from '../settings/hold.ts';
 import {
   DEFAULT_INTERNAL_SHARDS,
   existingInternalShards,
@@ -17,14 +19,16 @@ import {
 import { alteredOverrides } from '../settings/retention-origin.ts';
 import { mergeOverrides, resolveSettings } from '../settings/settings.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
+import { canUndo } from '../shard/upkeep/removals.ts';
 import type { Topic, TopicOverrides } from '../topic.ts';
-import { ERASE_ANNOTATION } from './deleted-topics.ts';
+import { commitDeletion, untilSealed, withoutUndo } from './deleted-topics.ts';
+import { deletedRow, recreatedRow } from './kept-topics.ts';
 import { checkMirrorChanges, checkMirrorEngines } from './mirrored/refusal.ts';
 import { rememberCompaction } from './mirrored/settings.ts';
 import { checkProtectedChange, checkProtectionFormat, refuseIfProtected } from './protection.ts';
 import { checkShardLimit } from './shard-limit.ts';
 import {
-  deletingKey,
+  type KnownTopic,
   restoringKey,
   retiredKey,
   type TopicRow,
@@ -157,6 +161,12 @@ export class TopicChanges {
     };
     if (mirror !== undefined) this.#checkMirror(row);
     if (options.validateOnly) return topicOf(row, this.#table.policy);
+    const deleted = this.#table.stored.get(name);
+    const continues = options.continues === true && canUndo(this.#environment, topicOf(row, this.#table.policy));
+    if (deleted !== undefined && deleted.row.undo?.deletedAt !== undefined) {
+      const recreated = continues ? await this.#recreate(deleted, row) : await this.releaseName(name);
+      if (recreated !== undefined) return recreated;
+    }
     for (const owner of this.#environment.holds.owners()) await owner.beforeCreate(name);
     const result = await this.#environment.meta.commit({
       id: this.#environment.random.uuid(),
@@ -171,7 +181,29 @@ export class TopicChanges {
       throw new StorageError('TOPIC_EXISTS', `topic ${name} is being restored`, { hint: 'Wait for the restore' });
     // the caller may want to use the topic, and the watch may not have delivered it yet
     await this.#load(name);
+    const isDeleted = this.#table.get(name) === undefined && this.#table.stored.get(name) !== undefined;
+    if (isDeleted) return await this.#create(name, options, absent, mirror);
     throw new StorageError('TOPIC_EXISTS', `topic ${name} exists already`);
+  }
+
+  /** @returns undefined if the deleted topic's row has changed */
+  async #recreate(deleted: KnownTopic, created: TopicRow): Promise<Topic | undefined> {
+    const row = recreatedRow(deleted.row, created, (at) => this.#environment.keepTime.keeps(at));
+    this.#checkShardLimit(row.name, row.shards);
+    return await this.#replace(row, deleted.revision).catch((error: unknown) => {
+      if (!isStorageError(error, 'META_GUARD_FAILED')) throw error;
+      return undefined;
+    });
+  }
+
+  /** Takes the name from a deleted topic that is kept for an undo. It can then only be copied. */
+  async releaseName(name: string): Promise<undefined> {
+    await this.#load(name);
+    const deleted = this.#table.stored.get(name);
+    if (deleted?.row.undo?.deletedAt === undefined) return;
+    await untilSealed(this.#environment, deleted.row.id);
+    const result = await commitDeletion(this.#environment, { ...deleted, key: topicKey(name) });
+    if (result.ok) this.#table.remove(name, result.revision);
   }
 
   #checkShardLimit(name: string, added: number): void {
@@ -182,7 +214,7 @@ export class TopicChanges {
     const known = this.#table.get(name);
     if (known !== undefined) return known.topic;
     if (!this.#table.policy.autoCreate) throw unknownTopic(name, 'Create it first: robust-server topic create');
-    return this.#orExisting(name, this.create(name, { overrides })).catch((error: unknown) => {
+    return this.#orExisting(name, this.create(name, { overrides, continues: true })).catch((error: unknown) => {
       // clients retry a missing topic, so they find the mirror or the restored topic once it exists
       const isReserved = isStorageError(error, 'TOPIC_MIRRORED', 'TOPIC_EXISTS');
       throw isReserved ? new StorageError('TOPIC_UNKNOWN', messageWithHint(error)) : error;
@@ -190,7 +222,9 @@ export class TopicChanges {
   }
 
   async exists(name: string): Promise<boolean> {
-    return (this.#table.get(name) ?? (await this.#environment.meta.get(topicKey(name)))) !== undefined;
+    if (this.#table.get(name) !== undefined) return true;
+    const found = await this.#environment.meta.get(topicKey(name));
+    return found !== undefined && topicCodec.decode(found.value, found.key).undo?.deletedAt === undefined;
   }
 
   /** Returns the topic being created, or the existing one if someone else created it first. */
@@ -302,12 +336,12 @@ export class TopicChanges {
     checkMirrorEngines(topic, this.#environment.engines);
   }
 
-  async #replace(row: TopicRow, revision: number): Promise<Topic> {
+  async #replace(row: TopicRow, revision: number, others: readonly Put[] = []): Promise<Topic> {
     const { name } = row;
     const result = await this.#environment.meta.commit({
       id: this.#environment.random.uuid(),
       guards: [{ key: topicKey(name), revision }],
-      puts: [{ key: topicKey(name), value: topicCodec.encode(row) }],
+      puts: [{ key: topicKey(name), value: topicCodec.encode(row) }, ...others],
     });
     if (!result.ok)
       throw new StorageError('META_GUARD_FAILED', `topic ${name} was changed concurrently`, {
@@ -316,22 +350,19 @@ export class TopicChanges {
     return this.#table.put(row, result.revision);
   }
 
-  /** @param erases keeps no segment for backups */
-  async delete(name: string, erases = false): Promise<void> {
+  async delete(name: string, { erase = false, isFinal = erase }: DeleteOptions = {}): Promise<void> {
     const known = this.#table.get(name);
     if (known === undefined) throw unknownTopic(name);
     if (known.topic.internal && !isHeldTopic(name))
       throw new StorageError('TOPIC_INVALID', `brokers keep their state in ${name}: it cannot be deleted`);
     refuseIfProtected(known.topic);
-    const marks = erases ? { annotations: { [ERASE_ANNOTATION]: 'true' } } : {};
-    const row = { ...known.row, overrides: mergeOverrides(known.row.overrides, marks) };
-    const keys = [deletingKey(row.id), ...(row.promoted ? [retiredKey(name)] : [])];
-    const result = await this.#environment.meta.commit({
-      id: this.#environment.random.uuid(),
-      guards: [{ key: topicKey(name), revision: known.revision }],
-      puts: keys.map((key) => ({ key, value: topicCodec.encode(row) })),
-      deletes: [topicKey(name), liveKey(row.id)],
-    });
+    const { keepTime, clock } = this.#environment;
+    if (!isFinal && canUndo(this.#environment, known.topic) && (await keepTime.refresh()) > 0) {
+      const retired = known.row.promoted ? [{ key: retiredKey(name), value: topicCodec.encode(known.row) }] : [];
+      return void (await this.#replace(deletedRow(known.row, Math.floor(clock.wall())), known.revision, retired));
+    }
+    const row = withoutUndo(known.row, erase);
+    const result = await commitDeletion(this.#environment, { row, key: topicKey(name), revision: known.revision });
     if (!result.ok)
       throw new StorageError('META_GUARD_FAILED', `topic ${name} was changed concurrently`, {
         retryable: true,

@@ -26,7 +26,8 @@ export async function usersOfInstance(meta: Meta, policy: TopicPolicy, instance:
 
   const topics = new Map<string, string>();
   for await (const { key, value } of rowsOf(meta, 'topic/')) {
-    const { id, name, overrides } = topicCodec.decode(value, key);
+    const { id, name, overrides, undo } = topicCodec.decode(value, key);
+    if (undo?.deletedAt !== undefined) continue;
     topics.set(id, `topic ${name}`);
     if (isUsedWith(name, overrides, policy)) users.add(`topic ${name}`);
   }

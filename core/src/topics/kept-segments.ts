@@ -3,6 +3,7 @@ import { forgetRetentions, isStillKept, readKeep } from '../chain/backed-up.ts';
 import { type SegmentRow, segmentId, segmentIdPrefix, segmentKey } from '../chain/chain.ts';
 import {
   creatorKey,
+  inCreatorsChains,
   keptOnly,
   type Reference,
   readReferences,
@@ -16,11 +17,9 @@ import { sleep } from '../runtime/async/sleep.ts';
 import { deletionTime } from '../runtime/deletion-clock.ts';
 import { isStorageError } from '../runtime/errors.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
-import { chunksOf } from '../shard/read/chunks-of.ts';
-import { withReader } from '../shard/read/with-reader.ts';
 import { deleteSegment } from '../shard/upkeep/deletion.ts';
 import { isNeighbor } from '../shard/upkeep/erasure.ts';
-import { readBack } from '../shard/upkeep/read-back.ts';
+import { copyIsolated } from './isolated-copy.ts';
 import { deletingKey, topicCodec } from './table.ts';
 
 /** In rounds of maintenance. A change of the references starts a round sooner. */
@@ -39,6 +38,7 @@ export class KeptSegments {
   ids: ReadonlySet<string> = new Set();
   readonly #environment: ShardEnvironment;
   readonly #isListed: (row: SegmentRow) => boolean;
+  readonly #keptForUndo: () => Promise<readonly SegmentRow[]>;
   readonly #loop: Loop;
   #isRunning = false;
   /** In monotonic ms. */
@@ -48,7 +48,11 @@ export class KeptSegments {
   readonly #fullSince = new Map<string, number>();
 
   /** @param isListed whether a manifest still lists the segment in a topic */
-  constructor(environment: ShardEnvironment, isListed: (row: SegmentRow) => boolean) {
+  constructor(
+    environment: ShardEnvironment,
+    isListed: (row: SegmentRow) => boolean,
+    keptForUndo: () => Promise<readonly SegmentRow[]>,
+  ) {
     const { clock, logger, metrics, tuning } = environment;
     const intervalMs = ROUNDS_BETWEEN * tuning.maintenanceIntervalMs;
     const round = async (): Promise<void> => {
@@ -62,6 +66,7 @@ export class KeptSegments {
     this.#restsUntil = clock.monotonic() + tuning.maintenanceIntervalMs;
     this.#environment = environment;
     this.#isListed = isListed;
+    this.#keptForUndo = keptForUndo;
     this.#loop = new Loop({ name: 'kept segments', intervalMs, clock, logger, round });
     metrics.gauge(
       'robust_backup_kept_bytes',
@@ -72,6 +77,25 @@ export class KeptSegments {
 
   get totalBytes(): number {
     return [...this.bytes.values()].reduce((sum, bytes) => sum + bytes, 0);
+  }
+
+  /** By `<topic id>/<shard>/<instance>`: the bytes that a restored topic shares with another one, which counts them. */
+  async sharedBytes(isVisible: (topicId: string) => boolean): Promise<Map<string, number>> {
+    const { meta } = this.#environment;
+    const borrowed = (await readReferences(meta)).filter(
+      ({ reference: one }) => !one.kept && !one.isReleased && isVisible(one.topicId),
+    );
+    const inChains = await inCreatorsChains(meta, borrowed);
+    const counted = new Set([...inChains].filter((id) => isVisible(creatorKey(id).split('/')[1] ?? '')));
+    const bytes = new Map<string, number>();
+    for (const {
+      reference: { topicId, shard, row },
+    } of borrowed) {
+      const key = `${topicId}/${shard}/${row.instance}`;
+      if (counted.has(row.id)) bytes.set(key, (bytes.get(key) ?? 0) + row.bytes);
+      counted.add(row.id);
+    }
+    return bytes;
   }
 
   changed(): void {
@@ -94,10 +118,7 @@ export class KeptSegments {
     void this.#loop.stop();
   }
 
-  /**
-   * Keeps nothing of the deleted topics with this name, not even for their restored copies that are deleted too.
-   * @param id of the one that was just deleted. @returns whether there was anything to give up
-   */
+  /** The part of `Undo.erase` that concerns references. */
   async erase(name: string, id?: string): Promise<boolean> {
     let isDeleting = false;
     for await (const { key, value } of rowsOf(this.#environment.meta, deletingKey(''))) {
@@ -130,9 +151,12 @@ export class KeptSegments {
     const { meta, cluster, clock, logger, signal } = this.#environment;
     const all = await readReferences(meta);
     const bytes = new Map<string, number>();
-    for (const {
-      reference: { row },
-    } of keptOnly(all))
+    const inChains = await inCreatorsChains(meta, all);
+    const borrowed = new Set(
+      all.flatMap(({ reference }) => (reference.kept || reference.isReleased ? [] : reference.row.id)),
+    );
+    const unchained = [...keptOnly(all)].map(({ reference }) => reference.row).filter(({ id }) => !inChains.has(id));
+    for (const row of [...unchained, ...(await this.#keptForUndo()).filter(({ id }) => !borrowed.has(id))])
       bytes.set(row.instance, (bytes.get(row.instance) ?? 0) + row.bytes);
     const bySegment = Map.groupBy(all, ({ reference }) => reference.row.id);
     [this.bytes, this.ids] = [bytes, new Set(bySegment.keys())];
@@ -174,7 +198,7 @@ export class KeptSegments {
       .map(({ reference }) => reference)
       .filter(({ row }) => row.instance === instance)
       .sort((a, b) => sinceOf(a) - sinceOf(b));
-    let left = (this.bytes.get(instance) ?? 0) / 2;
+    let left = kept.reduce((sum, { row }) => sum + row.bytes, 0) / 2;
     const newest = kept.find(({ row }) => {
       left -= row.bytes;
       return left <= 0;
@@ -219,12 +243,7 @@ export class KeptSegments {
       copies.map((one) => ({ ...one, isReleased: true })),
     );
     const intents = await readReferences(meta, id);
-    await withReader(engine.openReader(row.id), async (reader) => {
-      const { base, end, epoch, bytes } = row;
-      const options = { base, end, epoch, bytes, uid: random.uuid(), state: await reader.state(), config: {} };
-      const result = await engine.ingest(id, { ...options, isolated: true }, chunksOf(reader, base, end));
-      await readBack(engine, id, { ...options, ...result });
-    });
+    await copyIsolated(this.#environment, row, id);
     const released = kept.map(({ reference }): Reference => ({ ...reference, isReleased: true }));
     if (!(await this.#commit([...intents, ...kept], [...copies, ...released]))) await engine.delete(id);
   }

@@ -2,10 +2,10 @@ import { segmentIdPrefix, topicKeyOfSegment } from '../chain/chain.ts';
 import type { SegmentConfigs } from '../engine.ts';
 import { configOn } from '../settings/tiers.ts';
 import type { Topic } from '../topic.ts';
-import type { TopicTable } from './table.ts';
+import type { TopicView } from './table.ts';
 
 /** @returns a function that gives an instance the current settings of its segments */
-export function followSegmentConfigs(table: TopicTable): (instance: string) => SegmentConfigs {
+export function followSegmentConfigs(table: TopicView): (instance: string) => SegmentConfigs {
   let revision = 0;
   /** Built lazily, on an engine's first lookup. */
   let byKey: Map<string, Topic> | undefined;

@@ -6,7 +6,7 @@ import type { StorageProblem } from '../engine/status.ts';
 import { isStorageError, RobustError, StorageError } from '../runtime/errors.ts';
 
 /** The number of shards that a cluster is designed for, not counting internal topics. */
-const SUPPORTED_SHARDS = 100_000;
+export const SUPPORTED_SHARDS = 100_000;
 
 /** @throws TOPIC_INVALID if adding shards would exceed `maxShards` */
 export function checkShardLimit(existing: number, added: number, maxShards: number | undefined): void {

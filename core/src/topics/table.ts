@@ -1,7 +1,7 @@
 /**
  * This node's view of the topics in Meta, kept up to date by a watch.
  *
- *     topic/<name>        name, id, shards, overrides
+ *     topic/<name>        name, id, shards, overrides; it stays while a deletion can be undone (kept-topics.ts)
  *     live/<id>           exists as long as the topic does; guards every commit of its shards
  *     deleting/<id>       a deleted topic that still has segments
  *     retired/<name>      a promoted mirror that was deleted, and must not be copied again
@@ -19,7 +19,7 @@ import type { TopicPolicy } from '../settings/policy.ts';
 import { mergeOverrides, resolveSettings, valueAt } from '../settings/settings.ts';
 import { instancesOf } from '../settings/tiers.ts';
 import { carriesBuiltInRetention } from '../settings/written-retention.ts';
-import { flatName, type Topic, type TopicOverrides } from '../topic.ts';
+import { flatName, type Topic, type TopicOverrides, type UndoState } from '../topic.ts';
 import { resolveMirror } from './mirrored/settings.ts';
 import { withGuessedOrigin } from './stored/carried-retention.ts';
 
@@ -31,15 +31,16 @@ export interface TopicRow {
   readonly mirror?: MirrorRow | undefined;
   readonly promoted?: Promoted | undefined;
   readonly lowered?: Lowered | undefined;
+  readonly undo?: UndoState | undefined;
 }
 
 export const topicCodec: RowCodec<TopicRow> = rowCodec('T', 1, (json) => {
   const { id, name, shards } = json;
   if (typeof id !== 'string' || typeof name !== 'string' || typeof shards !== 'number')
     throw new Error('a field is missing');
-  const { overrides, mirror, promoted, lowered } = json as Partial<TopicRow>; // validated before it was written
+  const { overrides, mirror, promoted, lowered, undo } = json as Partial<TopicRow>; // validated before it was written
   const optional = { ...(mirror && { mirror }), ...(promoted && { promoted }), ...(lowered && { lowered }) };
-  return withGuessedOrigin({ id, name, shards, overrides: overrides ?? {}, ...optional });
+  return withGuessedOrigin({ id, name, shards, overrides: overrides ?? {}, ...optional, ...(undo && { undo }) });
 });
 
 export const TOPICS = 'topic/';
@@ -67,7 +68,7 @@ export interface KnownTopic extends FollowedRow<TopicRow> {
 
 /** Resolves a row into the topic that brokers see, using the given policy. */
 export function topicOf(row: TopicRow, policy: TopicPolicy): Topic {
-  const { id, name, shards, promoted } = row;
+  const { id, name, shards, promoted, undo } = row;
   const mirror = row.mirror && resolveMirror(row.mirror, resolveSettings(name, row.overrides, policy), policy);
   const overrides = mirror === undefined ? row.overrides : mergeOverrides(mirror.taken, row.overrides);
   const { settings, origins: found } = resolveSettings(name, overrides, policy);
@@ -87,17 +88,69 @@ export function topicOf(row: TopicRow, policy: TopicPolicy): Topic {
     ...(annotations !== undefined && { annotations: annotations as Record<string, string> }),
     ...(mirror && { mirror }),
     ...(promoted && { promoted }),
+    ...(undo && { undo }),
   };
 }
 
-export class TopicTable {
-  readonly #options: Pick<FollowedRowsOptions<TopicRow>, 'meta' | 'clock' | 'random' | 'logger'>;
-  #policy: TopicPolicy;
+/** The topics as one kind of user sees them. */
+export class TopicView {
   readonly #byName = new Map<string, KnownTopic>();
   readonly #byId = new Map<string, KnownTopic>();
+  readonly #listeners = new Set<(event: TopicEvent) => void>();
+
+  get(name: string): KnownTopic | undefined {
+    return this.#byName.get(name);
+  }
+
+  byId(id: string): KnownTopic | undefined {
+    return this.#byId.get(id);
+  }
+
+  *all(): Iterable<Topic> {
+    for (const known of this.#byName.values()) yield known.topic;
+  }
+
+  *rows(): Iterable<TopicRow> {
+    for (const known of this.#byName.values()) yield known.row;
+  }
+
+  listen(listener: (event: TopicEvent) => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  /** @param isSame whether it continues the topic that has the name now */
+  protected set(name: string, known: KnownTopic | undefined, isSame: boolean): void {
+    const before = this.#byName.get(name);
+    if (before !== undefined && !isSame) {
+      this.#byName.delete(name);
+      this.#byId.delete(before.row.id);
+      this.#emit({ type: 'deleted', topic: before.topic });
+    }
+    if (known === undefined) return;
+    this.#byName.set(name, known);
+    this.#byId.set(known.row.id, known);
+    this.#emit({ type: isSame ? 'altered' : 'created', topic: known.topic });
+  }
+
+  #emit(event: TopicEvent): void {
+    for (const listener of this.#listeners) listener(event);
+  }
+}
+
+class StoredTopics extends TopicView {
+  take(name: string, known: KnownTopic | undefined): void {
+    this.set(name, known, known !== undefined && this.get(name)?.row.id === known.row.id);
+  }
+}
+
+/** It shows the topics that clients have. */
+export class TopicTable extends TopicView {
+  readonly #stored = new StoredTopics();
+  readonly #options: Pick<FollowedRowsOptions<TopicRow>, 'meta' | 'clock' | 'random' | 'logger'>;
+  #policy: TopicPolicy;
   /** Topic names that contain a dot, keyed by their {@link flatName}. */
   readonly #dotted = new Map<string, readonly string[]>();
-  readonly #listeners = new Set<(event: TopicEvent) => void>();
   #rows: FollowedRows<TopicRow> | undefined;
   /** The number of shards of all topics except the internal ones. */
   shards = 0;
@@ -114,6 +167,7 @@ export class TopicTable {
     options: Pick<FollowedRowsOptions<TopicRow>, 'meta' | 'clock' | 'random' | 'logger'>,
     policy: TopicPolicy,
   ) {
+    super();
     this.#options = options;
     this.#policy = policy;
   }
@@ -127,7 +181,7 @@ export class TopicTable {
       logger,
       prefix: TOPICS,
       codec: topicCodec,
-      took: (name, known) => this.#applyRow(name, known),
+      took: (name, known) => this.#take(name, known && { ...known, topic: topicOf(known.row, this.#policy) }),
     });
   }
 
@@ -140,43 +194,27 @@ export class TopicTable {
     return this.#rows?.revision ?? 0;
   }
 
-  get(name: string): KnownTopic | undefined {
-    return this.#byName.get(name);
-  }
-
-  byId(id: string): KnownTopic | undefined {
-    return this.#byId.get(id);
+  /** The topics that have shards, which includes the deleted ones that are kept for an undo. */
+  get stored(): TopicView {
+    return this.#stored;
   }
 
   withSameFlatName(name: string): Topic[] {
     const flat = flatName(name);
-    return [flat, ...(this.#dotted.get(flat) ?? [])].flatMap((one) => this.#byName.get(one)?.topic ?? []);
-  }
-
-  *all(): Iterable<Topic> {
-    for (const known of this.#byName.values()) yield known.topic;
-  }
-
-  *rows(): Iterable<TopicRow> {
-    for (const known of this.#byName.values()) yield known.row;
+    return [flat, ...(this.#dotted.get(flat) ?? [])].flatMap((one) => this.get(one)?.topic ?? []);
   }
 
   /** Read from Meta now, so it includes what the watch has not delivered yet. */
   async currentRows(): Promise<TopicRow[]> {
     const rows: TopicRow[] = [];
     for await (const { key, value } of rowsOf(this.#options.meta, TOPICS)) rows.push(topicCodec.decode(value, key));
-    return rows;
-  }
-
-  listen(listener: (event: TopicEvent) => void): () => void {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    return rows.filter(({ undo }) => undo?.deletedAt === undefined);
   }
 
   /** Applies a row that this node has just written, without waiting for the watch. */
   put(row: TopicRow, revision: number): Topic {
     this.#rows?.take(row.name, row, revision);
-    return this.#byName.get(row.name)?.topic ?? topicOf(row, this.#policy);
+    return this.get(row.name)?.topic ?? topicOf(row, this.#policy);
   }
 
   remove(name: string, revision: number): void {
@@ -191,36 +229,27 @@ export class TopicTable {
   setPolicy(policy: TopicPolicy): { readonly before: Topic; readonly after: Topic }[] {
     const changes: { before: Topic; after: Topic }[] = [];
     this.#policy = policy;
-    for (const { topic, row, revision } of [...this.#byName.values()]) {
-      const changed = topicOf(row, policy);
-      if (isDeepStrictEqual([topic.settings, topic.origins], [changed.settings, changed.origins])) continue;
-      this.#countUses(topic, -1);
-      this.#countUses(changed, 1);
-      this.#byName.set(row.name, { topic: changed, row, revision });
-      this.#byId.set(row.id, { topic: changed, row, revision });
-      this.#emit({ type: 'altered', topic: changed });
-      changes.push({ before: topic, after: changed });
+    for (const { name } of [...this.#stored.rows()]) {
+      const known = this.#stored.get(name) as KnownTopic; // it was just listed
+      const [before, after] = [known.topic, topicOf(known.row, policy)];
+      if (isDeepStrictEqual([before.settings, before.origins], [after.settings, after.origins])) continue;
+      this.#take(name, { ...known, topic: after });
+      if (this.get(name) !== undefined) changes.push({ before, after });
     }
     return changes;
   }
 
-  #applyRow(name: string, known: FollowedRow<TopicRow> | undefined): void {
+  #take(name: string, stored: KnownTopic | undefined): void {
+    const { deletedAt, recreated, turn } = stored?.row.undo ?? {};
+    const [before, known] = [this.get(name), deletedAt === undefined ? stored : undefined];
     if (name.includes('.')) this.#indexDotted(name, known !== undefined);
-    const before = this.#byName.get(name);
     if (!isInternal(name)) this.shards += (known?.row.shards ?? 0) - (before?.row.shards ?? 0);
     if (before !== undefined) this.#countUses(before.topic, -1);
-    const isSame = before !== undefined && before.row.id === known?.row.id;
-    if (before !== undefined && !isSame) {
-      this.#byName.delete(name);
-      this.#byId.delete(before.row.id);
-      this.#emit({ type: 'deleted', topic: before.topic });
-    }
-    if (known === undefined) return;
-    const topic = topicOf(known.row, this.#policy);
-    this.#countUses(topic, 1);
-    this.#byName.set(name, { topic, ...known });
-    this.#byId.set(known.row.id, { topic, ...known });
-    this.#emit({ type: isSame ? 'altered' : 'created', topic });
+    if (known !== undefined) this.#countUses(known.topic, 1);
+    // a watch that has fallen behind skips the deletion
+    const isRecreated = recreated !== undefined && turn !== before?.row.undo?.turn;
+    this.#stored.take(name, stored);
+    this.set(name, known, before !== undefined && before.row.id === known?.row.id && !isRecreated);
   }
 
   #countUses({ settings, mirror, promoted }: Topic, change: 1 | -1): void {
@@ -235,10 +264,6 @@ export class TopicTable {
     const others = this.#dotted.get(flat)?.filter((one) => one !== name) ?? [];
     if (exists || others.length > 0) this.#dotted.set(flat, exists ? [...others, name] : others);
     else this.#dotted.delete(flat);
-  }
-
-  #emit(event: TopicEvent): void {
-    for (const listener of this.#listeners) listener(event);
   }
 }
 

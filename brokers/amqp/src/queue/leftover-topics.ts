@@ -1,7 +1,7 @@
 /** Deletes the topic of a deleted queue once its records are no longer needed: with the queue if possible, or later. */
 
 import { Queues } from '@robustmq/broker-common/internal/queue';
-import { endOfTopic, LEFTOVER_ANNOTATION } from '@robustmq/broker-common/internal/topics';
+import { endOfTopic, LEFTOVER_ANNOTATION, TEMPORARY_ANNOTATION } from '@robustmq/broker-common/internal/topics';
 import { type BrokerContext, isStorageError, type Topic } from '@robustmq/core';
 import { lagFrom } from '@robustmq/core/internal/broker';
 import { Backoff, Semaphore, settlesWithin, sleep } from '@robustmq/core/internal/runtime';
@@ -47,7 +47,7 @@ export class LeftoverTopics {
     if (!(await settlesWithin(clock, ANSWER_TIMEOUT_MS, isNeeded)) || (await isNeeded))
       return { [LEFTOVER_ANNOTATION]: written };
     try {
-      await storage.deleteTopic(topic.name);
+      await storage.deleteTopic(topic.name, optionsFor(topic));
       return undefined;
     } catch (err) {
       if (isStorageError(err, 'TOPIC_PROTECTED')) return { [LEFTOVER_ANNOTATION]: null };
@@ -95,7 +95,7 @@ export class LeftoverTopics {
     if (isKept || (before !== '' && before !== written))
       await storage.alterTopic(topic.name, { annotations: { [LEFTOVER_ANNOTATION]: null } });
     else if (!isNeeded) {
-      const options: DeleteOptions = { ifUnchanged: true };
+      const options: DeleteOptions = { ...optionsFor(topic), ifUnchanged: true };
       await storage.deleteTopic(topic.name, options);
     } else if (before === '') await storage.alterTopic(topic.name, { annotations: { [LEFTOVER_ANNOTATION]: written } });
   }
@@ -130,4 +130,9 @@ export class LeftoverTopics {
     const all = await Promise.all(this.#ctx.storage.shards(topic).map((shard) => shard.offsets()));
     return String(all.reduce((sum, { committed }) => sum + committed, 0));
   }
+}
+
+/** Nobody wants a temporary queue back. */
+function optionsFor({ annotations }: Topic): DeleteOptions {
+  return { isFinal: annotations?.[TEMPORARY_ANNOTATION] !== undefined };
 }

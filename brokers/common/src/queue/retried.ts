@@ -49,7 +49,7 @@ export async function readOriginal(
 async function shardOfLetter(storage: StorageAdapter, { topicId, shard }: LetterPlace): Promise<Shard | undefined> {
   const topic = storage.topicById(topicId);
   if (topic !== undefined) return storage.shard(topic, shard);
-  if (await storage.isDeleted(topicId)) return undefined;
+  if (storage.keptTopic(topicId) !== undefined || (await storage.isDeleted(topicId))) return undefined;
   throw new StorageError('META_UNAVAILABLE', 'this node does not know the dead-letter topic yet', { retryable: true });
 }
 

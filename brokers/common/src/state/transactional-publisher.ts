@@ -38,7 +38,7 @@ const SHARD_TIMEOUT_MS = 10_000;
 const WARN_AFTER_MS = 5000;
 
 export interface TransactionalPublisherOptions<Out> {
-  readonly storage: Pick<StorageAdapter, 'allocateProducerId' | 'isDeleted' | 'shard' | 'topicById'>;
+  readonly storage: Pick<StorageAdapter, 'allocateProducerId' | 'isDeleted' | 'keptTopic' | 'shard' | 'topicById'>;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Resolves when the records are in the coordinator's log. Never resolves if the state was discarded. */
@@ -296,7 +296,7 @@ export class TransactionalPublisher<Out> {
     const { storage, clock, store } = this.#options;
     const { topicId, shard } = note;
     this.#end(`${topicId}/${shard}`, clock.monotonic(), async () => {
-      const topic = storage.topicById(topicId);
+      const topic = storage.topicById(topicId) ?? storage.keptTopic(topicId);
       if (topic !== undefined) await endNotedTransaction(storage.shard(topic, shard), note);
       // a node's metadata may not list a new topic yet
       else if (!(await storage.isDeleted(topicId)))

@@ -20,6 +20,8 @@ export interface TopicRequest {
    * - `auto` is like `ensure`, but creates a topic only if `autoCreateTopics` is on.
    */
   readonly mode: 'create' | 'ensure' | 'auto';
+  /** For `ensure`: somebody has asked for a new topic. Otherwise a deleted one that can be restored continues. */
+  readonly isExplicit?: boolean;
   /** Set only for an explicit `topic create`. A topic that a client creates has no MQTT name. */
   readonly takesMqttName?: boolean;
   /** The settings that the creator has explicitly given. They rank above the configuration. */
@@ -40,7 +42,11 @@ export async function createTopicFor({ storage }: Services, name: string, reques
   const overrides = overridesOf(storage, name, request);
   if (mode === 'auto') return await storage.ensureTopic(name, overrides);
   try {
-    return await storage.createTopic(name, { overrides, validateOnly });
+    return await storage.createTopic(name, {
+      overrides,
+      validateOnly,
+      continues: mode === 'ensure' && !request.isExplicit,
+    });
   } catch (error) {
     if (mode === 'create' || !isStorageError(error, 'TOPIC_EXISTS') || storage.topic(name) === undefined) throw error;
     return await storage.ensureTopic(name);

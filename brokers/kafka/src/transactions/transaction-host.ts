@@ -159,7 +159,7 @@ export class TransactionHost {
   async #notifyShard(topicId: string, index: number, transaction: Transaction, linksOf: LinksOf): Promise<void> {
     const { storage } = this.#options;
     const { producerId, producerEpoch, number } = transaction;
-    const topic = storage.topicById(topicId);
+    const topic = storage.topicById(topicId) ?? storage.keptTopic(topicId);
     const links = linksOf(topicId, index);
     const end = { producerId, producerEpoch, outcome: outcomeOf(transaction), transaction: number };
     if (topic !== undefined) await storage.shard(topic, index).endTransaction({ ...end, ...(links && { links }) });

@@ -45,7 +45,7 @@ export class Topics {
     if (known === undefined) {
       // permission on a group allows auto-creating its retry topic, but not choosing the queue count
       this.#callers.requireTopic(caller, groupOfRetryTopic(name) === undefined ? 'create' : 'alter', name);
-      const made = await this.make(name, { overrides: { shards: queues } });
+      const made = await this.make(name, { overrides: { shards: queues }, isExplicit: true });
       await this.#callers.changed(
         caller,
         'create',

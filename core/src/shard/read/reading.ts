@@ -9,6 +9,7 @@ import { nextOffset } from '../../batch/header.ts';
 import { RecordCursor } from '../../batch/records-cursor.ts';
 import { abortedIn } from '../../batch/transactions/aborted.ts';
 import { indexAtOrBelow, type SegmentRow } from '../../chain/chain.ts';
+import { keptFrom } from '../../chain/removals.ts';
 import { type Allocate, readSegment } from '../../engine/built-in-reader.ts';
 import { hasOwnRead } from '../../engine/built-in-writer.ts';
 import type { SegmentRead, SegmentReader } from '../../engine.ts';
@@ -38,7 +39,9 @@ export function offsetsOf(log: LogView): ShardOffsets {
 export function offsetsWithGaps(log: LogView): ShardOffsets {
   const { gaps, logStart } = log;
   const { expiredTo = 0 } = log.store.head;
-  return { ...offsetsOf(log), ...(gaps && { gaps }), ...(expiredTo > logStart && { expiredTo }) };
+  const from = keptFrom(log.store.head);
+  const below = { ...(expiredTo > logStart && { expiredTo }), ...(from < logStart && { keptFrom: from }) };
+  return { ...offsetsOf(log), ...(gaps && { gaps }), ...below };
 }
 
 /** Like {@link readChain}, if the open segment has records at `from` in memory. It reports no errors. */
@@ -50,7 +53,7 @@ export function readRecentOf(
   allocate: Allocate,
 ): ShardRead | undefined {
   const { open } = log;
-  if (open === undefined) return undefined;
+  if (open === undefined || log.isHidden) return undefined;
   const offsets = offsetsOf(log);
   const end = isolation === 'stable' ? offsets.lastStable : offsets.committed;
   if (!(Number.isInteger(from) && from >= open.base && from >= offsets.logStart && from < end && maxBytes >= 1))

@@ -5,9 +5,12 @@
  * - The newest segment is below the log start, but has the producer state. The copy has only that state.
  * - The log start is inside a segment. The copy has only the records from there on.
  * - A segment shares an object with deleted data. The copy gets its own object, so that the shared one can be deleted.
+ *
+ * While a removal can be undone, the log start here is the one that the undo would restore.
  */
 import { nextOffset } from '../../batch/header.ts';
 import type { HeadRow, SegmentRow } from '../../chain/chain.ts';
+import { keptFrom } from '../../chain/removals.ts';
 import { Pace } from '../../runtime/async/pace.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { Backoffs } from '../backoffs.ts';
@@ -27,13 +30,18 @@ const MAX_RELEASED = 100;
 
 /** Seals the open segment if it has trimmed records that are due. */
 export async function sealTrimmed(log: LogView): Promise<void> {
-  if (log.open !== undefined && isTrimDue(log) && hasTrimmedRecords(log, log.open.row)) await log.rollNow();
+  if (
+    log.open !== undefined &&
+    isTrimDue(log) &&
+    hasTrimmedRecords(log.environment, log.open.row, keptFrom(log.store.head))
+  )
+    await log.rollNow();
 }
 
 /** Rewrites at most one segment for each case. Call it in a `rewrite` job. */
 export async function eraseSome(log: LogView): Promise<void> {
   const [oldest] = log.rows;
-  if (oldest && oldest.end <= log.logStart && oldest.bytes > 0 && isPinned(pinsOn(log, 'unlink'), oldest))
+  if (oldest && oldest.end <= keptFrom(log.store.head) && oldest.bytes > 0 && isPinned(pinsOn(log, 'unlink'), oldest))
     await replace(log, oldest, { mayUseReserve: true });
   if (isTrimDue(log) || hasUndatedTrim(log)) await eraseTrimmed(log);
   if (log.environment.neighbors.size === 0) return;
@@ -59,11 +67,12 @@ export function trimDueAt({ tuning }: ShardEnvironment, { trimmedAt }: HeadRow):
 /** Whether the log start is inside a sealed segment that still has records below it. */
 export function isPartlyTrimmed(environment: ShardEnvironment, row: SegmentRow, logStart: number): boolean {
   const isInside = (row.erasedTo ?? row.base) < logStart && logStart < row.end;
-  return isInside && row.state === 'SEALED' && hasTrimmedRecords({ logStart, environment }, row);
+  return isInside && row.state === 'SEALED' && hasTrimmedRecords(environment, row, logStart);
 }
 
 /** A trim without a recorded time, as after a restore, is due at once. */
-function hasUndatedTrim({ environment, store, rows, logStart }: LogView): boolean {
+function hasUndatedTrim({ environment, store, rows }: LogView): boolean {
+  const logStart = keptFrom(store.head);
   const row = rows.find(({ end }) => end > logStart);
   return store.head.trimmedAt === undefined && row !== undefined && isPartlyTrimmed(environment, row, logStart);
 }
@@ -73,10 +82,7 @@ function isTrimDue({ environment, store }: LogView): boolean {
 }
 
 /** Memory is left alone: a copy could fill it, which drops records. */
-function hasTrimmedRecords(
-  { logStart, environment }: Pick<LogView, 'logStart' | 'environment'>,
-  row: SegmentRow,
-): boolean {
+function hasTrimmedRecords(environment: ShardEnvironment, row: SegmentRow, logStart: number): boolean {
   const isVolatile = environment.engines.get(row.instance)?.capabilities.durability === 'none';
   return row.base < logStart && row.state !== 'LOST' && !isVolatile;
 }
@@ -84,13 +90,17 @@ function hasTrimmedRecords(
 async function eraseTrimmed(log: LogView): Promise<void> {
   await log.own();
   // in other phases, a segment may be neither open nor in the chain
-  if (log.phase !== 'ready' || (log.open !== undefined && hasTrimmedRecords(log, log.open.row))) return;
-  const { logStart } = log;
+  if (
+    log.phase !== 'ready' ||
+    (log.open !== undefined && hasTrimmedRecords(log.environment, log.open.row, keptFrom(log.store.head)))
+  )
+    return;
+  const logStart = keptFrom(log.store.head);
   const startedAt = Math.floor(deletionTime(log.environment.clock));
   const row = log.rows.find(({ end }) => end > logStart);
-  if (row !== undefined && hasTrimmedRecords(log, row) && !(await replace(log, row))) return;
+  if (row !== undefined && hasTrimmedRecords(log.environment, row, logStart) && !(await replace(log, row))) return;
   await log.change(() => ({
-    head: { trimmedAt: log.logStart > logStart ? startedAt : undefined },
+    head: { trimmedAt: keptFrom(log.store.head) > logStart ? startedAt : undefined },
     puts: releasedCopies(log, ({ base, end }) => base < logStart && end > logStart),
   }));
 }
@@ -122,7 +132,7 @@ export async function replace(
   const { engines, clock } = log.environment;
   const to = engines.get(row.instance);
   if (to === undefined || !mayReplace(log, row)) return false;
-  const offset = Math.min(log.logStart, row.end);
+  const offset = Math.min(keptFrom(log.store.head), row.end);
   try {
     if (offset <= row.base) return await rewrite(log, [row], { to, isolated: true });
     return await rewrite(log, [row], {

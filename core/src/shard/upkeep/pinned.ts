@@ -1,6 +1,7 @@
 /** Answers "may this segment go?": lists the pins that features have registered, and the shard's own. */
 
-import type { SegmentRow } from '../../chain/chain.ts';
+import type { HeadRow, SegmentRow } from '../../chain/chain.ts';
+import { keptFrom } from '../../chain/removals.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import type { TopicHold } from '../../settings/hold.ts';
 import type { TopicSettings } from '../../topic.ts';
@@ -10,6 +11,7 @@ import { type Action, isPinned, type Pin, type PinSource } from '../pins.ts';
 import { ShardState } from '../state/shard-state.ts';
 
 export const OPEN_TRANSACTION = 'an open transaction';
+const END_OF_UNDO = 'the end of snapshots.keep, until which `topic restore` can bring it back';
 /** The grace period while space is short. A read that takes longer looks up the chain again. */
 const SHORT_GRACE_MS = 1000;
 
@@ -25,6 +27,14 @@ const OWN_PINS: readonly PinSource<LogView>[] = [
   {
     against: ['unlink'],
     of: (log) => ({ waitsFor: 'its producers to write or expire', keeps: (row) => hasProducerState(log, row) }),
+  },
+  {
+    against: ['unlink'],
+    of: ({ store }) => pinOfRemovals(store.head),
+  },
+  {
+    against: ['expire', 'compact', 'move'],
+    of: (log) => (log.topic.undo?.deletedAt !== undefined || log.awaitsCut) && { waitsFor: END_OF_UNDO },
   },
   {
     against: ['delete'],
@@ -49,6 +59,10 @@ export function pinsOn(log: LogView, action: Action, ignoredId?: string): Pin[] 
   return ignoredId === undefined ? pins : pins.filter(({ id }) => id !== ignoredId);
 }
 
+export function pinOfRemovals(head: HeadRow): Pin[] {
+  return head.removals === undefined ? [] : [{ waitsFor: END_OF_UNDO, from: keptFrom(head) }];
+}
+
 /** A segment that has left its chain. */
 export interface Unlinked extends Pick<SegmentRow, 'instance' | 'id'> {
   /** Set unless another segment has its records. `evicted`: it has left a gap, and has no row to wait in. */
@@ -65,7 +79,12 @@ export function storePinsOn(environment: ShardEnvironment, segment: Unlinked): s
 }
 
 /** The rows at the front of the chain that this retention no longer covers, pinned or not. */
-export function rowsPastRetention(log: LogView, retention: TopicSettings['retention'], wall: number): SegmentRow[] {
+export function rowsPastRetention(
+  log: LogView,
+  retention: TopicSettings['retention'],
+  wall: number,
+  logStart: number = log.logStart,
+): SegmentRow[] {
   let bytes = log.rows.reduce((sum, row) => sum + row.bytes, log.open?.stats.bytes ?? 0);
   const dateOf = log.origin.dates(log);
   const excess = log.origin.allowedExcess(log, retention.bytes);
@@ -74,7 +93,7 @@ export function rowsPastRetention(log: LogView, retention: TopicSettings['retent
     const isExpired = retention.ms >= 0 && dateOf(row) + retention.ms < wall;
     // the remaining data must still be at least `retention.bytes`
     const isOverSize = retention.bytes >= 0 && bytes - row.bytes >= retention.bytes + excess;
-    if (!isExpired && !isOverSize && row.end > log.logStart) break;
+    if (!isExpired && !isOverSize && row.end > logStart) break;
     expired.push(row);
     bytes -= row.bytes;
   }

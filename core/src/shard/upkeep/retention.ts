@@ -1,6 +1,7 @@
 /** Retention and trimming: moves a shard's log start and deletes the segments below it. */
 
 import type { HeadRow, SegmentRow } from '../../chain/chain.ts';
+import { keptFrom } from '../../chain/removals.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { StorageError } from '../../runtime/errors.ts';
 import { isHeldByQueue } from '../../settings/hold.ts';
@@ -11,7 +12,8 @@ import { keepInLog } from './keep.ts';
 import { isSpareCopy } from './moved-segments.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
 import { unowedEnd } from './owed.ts';
-import { expiredRows, noteHolds, pinsOn } from './pinned.ts';
+import { expiredRows, noteHolds, pinOfRemovals, pinsOn } from './pinned.ts';
+import { keepTrimmed } from './removals.ts';
 
 /** Maximum rows changed per commit. */
 const MAX_ROWS = 100;
@@ -34,7 +36,11 @@ export async function trimTo(log: LogView, before: number): Promise<number> {
   const [last, earlier] = [Math.floor(log.environment.clock.wall()), log.store.head.trims];
   const count = earlier && last - earlier.last < ROUTINE.pauseMs ? earlier.count + 1 : 1;
   const trims = { last, count, unusual: earlier && count > ROUTINE.count ? earlier.unusual : last };
-  const head = log.topic.internal || log.origin.isCopy || isHeldByQueue(log.topic) ? {} : { trims };
+  const kept = await keepTrimmed(log);
+  const head = () => ({
+    ...(!log.topic.internal && !log.origin.isCopy && !isHeldByQueue(log.topic) && { trims }),
+    ...kept(),
+  });
   const gone = log.rows.filter((row) => row.end <= before);
   for (let at = 0; at < gone.length || at === 0; at += MAX_ROWS) {
     const piece = gone.slice(at, at + MAX_ROWS);
@@ -55,8 +61,9 @@ export async function applyRetention(log: LogView): Promise<void> {
   noteHolds(log, wall);
   const end = await unowedEnd(log, wall);
   // the chain and the settings may have changed meanwhile
+  const from = keptFrom(log.store.head);
   const expired = expiredRows(log, wall)
-    .filter((row) => row.end <= end)
+    .filter((row) => row.end <= end && (row.end <= from || row.end > log.logStart))
     .slice(0, MAX_ROWS);
   const last = expired.at(-1);
   if (last === undefined) return;
@@ -66,7 +73,8 @@ export async function applyRetention(log: LogView): Promise<void> {
     await dropRows(log, expired, Math.max(log.logStart, last.end), environment.tuning.deleteGraceMs);
   }
   // its row has the producer state, from which erasure.ts makes a segment once the store has space
-  const isSpent = log.rows[0] === last && last.endState !== undefined && last.bytes > 0 && last.end <= log.logStart;
+  const isSpent =
+    log.rows[0] === last && last.endState !== undefined && last.bytes > 0 && last.end <= keptFrom(log.store.head);
   if (isSpent && environment.shortage.isStoreFull(last.instance))
     await deleteSegment(environment, { ...last, loss: 'expired' });
 }
@@ -114,11 +122,13 @@ async function dropRows(
   candidates: readonly SegmentRow[],
   logStart: number,
   graceMs: number,
-  pins: readonly Pin[] = pinsOn(log, 'unlink'),
-  head: Partial<HeadRow> = {},
+  ownPins?: readonly Pin[],
+  headOf = (): Partial<HeadRow> => ({}),
 ): Promise<void> {
   const deleteAfter = Math.floor(deletionTime(log.environment.clock) + graceMs);
   await log.change(() => {
+    const head = headOf();
+    const pins = ownPins ?? [...pinsOn(log, 'unlink'), ...pinOfRemovals({ ...log.store.head, ...head })];
     // a merge may have replaced a candidate meanwhile; its replacement is dropped next time
     const rows = candidates.filter((row) => !isPinned(pins, row) && log.rows.includes(row));
     const start = Math.max(log.logStart, logStart);

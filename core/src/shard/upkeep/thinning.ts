@@ -92,6 +92,8 @@ async function replaceWithWanted(log: LogView, row: SegmentRow, claims: readonly
 }
 
 function mayThin(log: LogView, row: SegmentRow): boolean {
+  // an undo could not bring single records back
+  if (log.store.head.removals !== undefined) return false;
   // an old value would outlive the newer one or the tombstone of its key
   if (log.topic.settings.cleanup !== 'delete') return false;
   // the producer state would be rebuilt from its batches

@@ -11,6 +11,7 @@ import { eraseSome, sealTrimmed } from './erasure.ts';
 import { mergeGroup } from './grouping.ts';
 import { pinsOn } from './pinned.ts';
 import { reclaimOldest, sealReclaimable } from './reclaim.ts';
+import { endRemovals } from './removals.ts';
 import { applyRetention } from './retention.ts';
 import { type RewriteOptions, rewrite, sweepCopies } from './rewrite.ts';
 
@@ -52,6 +53,8 @@ async function rollIfOld(log: ShardLog): Promise<void> {
 }
 
 async function deleteExpired(log: ShardLog): Promise<void> {
+  await log.followTopic();
+  await endRemovals(log);
   await applyRetention(log);
   if (log.deleting.length === 0) return;
   await log.environment.tiers.releaseMoved(log);
@@ -74,7 +77,7 @@ const WHOLE_SHARD_KEY = 'all';
 /** Runs at most one rewrite per shard and round, so that other shards are not starved. */
 async function rewriteSome(log: ShardLog): Promise<void> {
   const target = log.environment.engines.get(log.topic.settings.engine);
-  if (target === undefined || log.rows.length === 0) return;
+  if (target === undefined || log.rows.length === 0 || log.topic.undo?.deletedAt !== undefined) return;
   log.rewriteBackoffs ??= new Backoffs();
   const backoffs = log.rewriteBackoffs;
   const now = log.environment.clock.monotonic();

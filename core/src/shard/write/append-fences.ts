@@ -43,6 +43,11 @@ export class AppendFences {
     if (holders?.delete(holder) && holders.size === 0) this.#until.delete(topicId);
   }
 
+  /** The deletion is over, and the topic may return with the same id. */
+  releaseAll(topicId: string): void {
+    this.#until.delete(topicId);
+  }
+
   /** The error is retryable, since the deletion may still fail. */
   refusal(topicId: string): StorageError | undefined {
     const holders = this.#until.size === 0 ? undefined : this.#until.get(topicId);

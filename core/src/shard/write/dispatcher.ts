@@ -62,6 +62,8 @@ export interface DispatchHost {
   readonly waiters: WaitSet;
   readonly topic: Topic;
   readonly where: string;
+  /** Appends wait, because the log start is about to move to the end. */
+  readonly awaitsCut: boolean;
   mustRoll(open: OpenSegment, now: number): boolean;
   /** Seals the open segment, if there is one, and opens the next. */
   rollSegment(): void;
@@ -194,7 +196,7 @@ export class Dispatcher implements Dispatchable {
   pump(): void {
     const state = this.#state;
     while (this.queue.hasWaiting && !this.#waitingForCredit) {
-      if (!state.is('ready')) {
+      if (!state.is('ready') || this.#host.awaitsCut) {
         this.#host.wakeUp();
         return;
       }

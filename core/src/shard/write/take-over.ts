@@ -4,6 +4,7 @@
  */
 
 import { isUnsealed, liveSegments, type SegmentRow } from '../../chain/chain.ts';
+import { expiryOf } from '../../chain/removals.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
 import type { Topic } from '../../topic.ts';
 import type { ChainStore } from '../chain-store.ts';
@@ -48,7 +49,8 @@ export async function takeOver(
   options: TakeOverOptions,
 ): Promise<TakenOver> {
   const { environment, store, recorder } = parts;
-  const head = { epoch: options.epoch, owner: environment.nodeId };
+  const { expiry = expiryOf(parts.topic.settings) } = store.head;
+  const head = { epoch: options.epoch, owner: environment.nodeId, expiry };
   if (!needsRecovery(environment, rows)) {
     const live = liveSegments(rows);
     const row = options.next === undefined ? undefined : recorder.newRow(options.next, options.epoch);

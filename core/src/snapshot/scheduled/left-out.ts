@@ -3,18 +3,17 @@
 import { manifestKey, manifestRowCodec } from '../../archive/manifest-row.ts';
 import { sleep } from '../../runtime/async/sleep.ts';
 import { isHeldByQueue } from '../../settings/hold.ts';
+import { isPurgedByStreams } from '../../settings/internal.ts';
 import { instancesOf } from '../../settings/tiers.ts';
 import type { Topic, TopicSettings } from '../../topic.ts';
 import { isCompacted, type LiveCluster } from '../live-topics.ts';
 
-/** The topics from which Kafka Streams deletes the records that it has processed. */
-const PURGED_BY_STREAMS = /-(repartition|subscription-(registration|response)-topic)$|-SUBSCRIPTION-[A-Z]+-\d+-topic$/;
 const MANIFEST_WAIT_MS = 300_000;
 const POLL_MS = 1000;
 
 /** The archives of these topics soon lose records that their consumers had not processed at the cut. */
 export function isAlwaysCopied(topic: Topic): boolean {
-  return isCompacted(topic) || topic.internal || isHeldByQueue(topic) || PURGED_BY_STREAMS.test(topic.name);
+  return isCompacted(topic) || topic.internal || isHeldByQueue(topic) || isPurgedByStreams(topic.name);
 }
 
 /** By id, with their retention: the topics of which a snapshot may leave records to a store. */

@@ -229,7 +229,6 @@ export class Series {
           copies.flatMap(({ segments }) => segments.slice(from, to)),
           (segment) => segment.id,
         );
-      const trimmedAt = copies.reduce((latest, copy) => Math.max(latest, copy.trimmedAt ?? 0), 0);
       saved.push({
         name,
         id,
@@ -237,7 +236,6 @@ export class Series {
         settings,
         shards,
         segments: [...(await put(0, -1)), ...(await put(-1))],
-        ...(trimmedAt > 0 && { trimmedAt }),
         ...stored,
       });
     }

@@ -8,7 +8,7 @@ import { RobustError } from '../../runtime/errors.ts';
 import { deletingKey } from '../../topics/table.ts';
 import { isUnreadable } from '../catalog.ts';
 import { SnapshotFolder } from '../folder.ts';
-import { type SavedSegment, type SavedTopic, SCHEDULED_NAME, type SnapshotManifest, timeOfName } from '../format.ts';
+import { type SavedTopic, SCHEDULED_NAME, type SnapshotManifest, timeOfName } from '../format.ts';
 import { readOrigin } from '../origin-row.ts';
 
 export interface SnapshotTopics {
@@ -47,6 +47,23 @@ export async function* newestFirst(
   }
 }
 
+/** In the newest snapshot up to a time that has such a topic. */
+export async function findTopic(
+  store: BlobStore,
+  cluster: Parameters<typeof newestFirst>[1],
+  isWanted: (saved: SavedTopic) => boolean,
+  until?: number,
+  limit: number = MAX_SEARCHED,
+): Promise<FoundTopic | undefined> {
+  let searched = 0;
+  for await (const snapshot of newestFirst(store, cluster, until)) {
+    const saved = snapshot.topics.find(isWanted);
+    if (saved !== undefined) return { ...snapshot, saved };
+    if (++searched >= limit) break;
+  }
+  return undefined;
+}
+
 /** The ids of the topics of which stores keep deleted records, or will once their deletion has got that far. */
 export async function keptTopics(meta: Meta, now: number): Promise<Set<string>> {
   const ids = new Set<string>();
@@ -58,22 +75,14 @@ export async function keptTopics(meta: Meta, now: number): Promise<Set<string>> 
   return ids;
 }
 
-/**
- * Counts the offsets that a restore may bring back, and those that were left to a store which keeps none of them.
- * @param upTo where the count ends in a segment
- */
-export async function countSaved(
-  folder: SnapshotFolder,
-  saved: SavedTopic,
-  isKept: boolean,
-  upTo = (segment: SavedSegment): number => segment.end,
-): Promise<SavedCounts> {
+/** Counts the offsets that a restore may bring back, and those that were left to a store which keeps none of them. */
+export async function countSaved(folder: SnapshotFolder, saved: SavedTopic, isKept: boolean): Promise<SavedCounts> {
   const counts = { records: 0, goneRecords: 0 };
   for (const [shard, segments] of (await folder.segments(saved).catch(skip)) ?? [])
     for (const one of segments.filter(({ lost }) => !lost))
       counts[one.archived && !isKept ? 'goneRecords' : 'records'] += Math.max(
         0,
-        Math.min(one.end, upTo(one)) - Math.max(one.base, saved.shards[shard]?.logStart ?? 0),
+        one.end - Math.max(one.base, saved.shards[shard]?.logStart ?? 0),
       );
   return counts;
 }

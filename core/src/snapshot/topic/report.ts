@@ -12,6 +12,7 @@ export function reportOn(
   saved: SavedTopic,
   row: TopicRow,
   plans: readonly ShardPlan[],
+  isSnapshot: boolean,
 ): Pick<TopicRestore, 'records' | 'bytes' | 'sharedBytes' | 'notes'> {
   const totals = { records: 0, bytes: 0, sharedBytes: 0 };
   const missing: string[] = [];
@@ -22,17 +23,19 @@ export function reportOn(
     }
     for (const { base, end } of absent)
       missing.push(`offsets ${base}-${end - 1} of shard ${shard}, which have expired or were erased`);
-    for (const { base, end } of parts.filter(({ source }) => source?.compacted))
+    for (const { base, end } of parts.filter(({ source }) => isSnapshot && source?.compacted))
       missing.push(`any records that compaction has removed from offsets ${base}-${end - 1} of shard ${shard}`);
     if (bounds.staleSince !== undefined)
-      missing.push(`offsets from ${bounds.end} of shard ${shard}, which the snapshot could not read`);
+      missing.push(
+        `offsets from ${bounds.end} of shard ${shard}, ${isSnapshot ? 'which the snapshot could not read' : 'whose owner was down at the deletion'}`,
+      );
   }
   const hold = getTopicHold(row.overrides as Parameters<typeof getTopicHold>[0]); // stored annotations contain no null
   const lacks = [
-    'records and changes from after the snapshot',
+    isSnapshot && 'records and changes from after the snapshot',
     ...missing.slice(0, MAX_NAMED),
     missing.length > MAX_NAMED && `${missing.length - MAX_NAMED} more ranges of offsets`,
-    saved.shards.some(({ openFrom }) => openFrom !== undefined) && 'transactions that were open at the snapshot',
+    saved.shards.some(({ openFrom }) => openFrom !== undefined) && 'transactions that were open then',
     'other positions. Queues, dead letters and RocketMQ groups start at the first record, and MQTT sessions after the last',
     hold &&
       `the definition of ${hold.name}. Its messages wait until ${row.name === saved.name ? 'it' : `the queue ${row.name}`} is declared`,

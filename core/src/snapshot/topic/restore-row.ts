@@ -15,10 +15,14 @@ export interface TopicRestore {
   readonly from: {
     readonly name: string;
     readonly id: string;
-    readonly cluster: string;
-    readonly snapshot: string;
+    /** Absent unless it is copied from a snapshot. */
+    readonly cluster?: string;
+    readonly snapshot?: string;
+    /** The wall time of the snapshot, of the deletion, or of the oldest removal that is undone. */
     readonly takenAt: number;
   };
+  /** The topic continues with its id and at its offsets. */
+  readonly isUndo?: true;
   /** `planned` is the result of a dry run. */
   readonly state: 'planned' | 'running' | 'done' | 'failed';
   readonly shards: number;

@@ -12,14 +12,15 @@ import {
   type SegmentRow,
   segmentCodec,
 } from '../../chain/chain.ts';
-import type { StoredReference } from '../../chain/references.ts';
-import type { MetaGuard } from '../../meta/port.ts';
+import { keptFrom } from '../../chain/removals.ts';
+import type { Meta, MetaGuard } from '../../meta/port.ts';
 import { rowsOf } from '../../meta/rows-of.ts';
 import { openSealed, type ShardEnvironment } from '../../shard/environment.ts';
-import type { SavedSegment, SavedTopic } from '../format.ts';
+import { deletingKey, topicCodec } from '../../topics/table.ts';
 import type { PartSources, PlannedShard } from '../restore-archives.ts';
 import { isKeptFor, type Part, planShard, withKeptSegments } from '../restore-plan.ts';
 import { batchesIn } from '../save-shard.ts';
+import type { Source } from './source.ts';
 
 export interface ShardSources {
   readonly plan: PlannedShard;
@@ -28,30 +29,16 @@ export interface ShardSources {
   readonly shared: readonly { readonly row: SegmentRow; readonly guards: readonly MetaGuard[] }[];
 }
 
-export interface SavedShards {
-  readonly saved: SavedTopic;
-  readonly takenAt: number;
-  readonly segments: ReadonlyMap<number, readonly SavedSegment[]>;
-  /** Those that keep the topic's segments, by shard. */
-  readonly kept: ReadonlyMap<number, readonly StoredReference[]>;
-}
-
-export async function findSources(
-  environment: ShardEnvironment,
-  from: SavedShards,
-  shard: number,
-): Promise<ShardSources> {
+export async function findSources(environment: ShardEnvironment, from: Source, shard: number): Promise<ShardSources> {
   const { meta, engines } = environment;
   const { id, settings, shards } = from.saved;
   const [cut = { logStart: 0, end: 0, epoch: 0 }, saved = []] = [shards[shard], from.segments.get(shard)];
-  const [live, head] = [await meta.get(liveKey(id)), await meta.get(headKey(id, shard))];
+  const [whileStored, head] = [await storedGuard(meta, id), await meta.get(headKey(id, shard))];
   const kept = from.kept.get(shard)?.filter(({ reference }) => isKeptFor(cut, from.takenAt, reference.kept)) ?? [];
   const found = new Map<string, ShardSources['shared'][number]>();
-  // the rows of a deleted topic are about to become kept ones, so their guard never holds
-  const whileLive = { key: liveKey(id), revision: live?.revision ?? Number.MAX_SAFE_INTEGER };
   for await (const { key, value, revision } of rowsOf(meta, chainPrefix(id, shard))) {
     const row = segmentCodec.decode(value, key);
-    if (row.state === 'SEALED') found.set(row.id, { row, guards: [{ key, revision }, whileLive] });
+    if (row.state === 'SEALED') found.set(row.id, { row, guards: [{ key, revision }, whileStored] });
   }
   for (const { key, revision, reference } of kept)
     found.set(reference.row.id, { row: reference.row, guards: [{ key, revision }] });
@@ -69,7 +56,7 @@ export async function findSources(
     if (segment !== undefined) segments.set(row.id, segment);
   }
   const stored = ({ id: own }: ArchivedSegment) => found.get(own) as ShardSources['shared'][number]; // all come from there
-  const { logStart = cut.end } = head ? headCodec.decode(head.value, head.key) : {};
+  const logStart = head ? keptFrom(headCodec.decode(head.value, head.key)) : cut.end;
   const sorted = [...segments.values()].sort((a, b) => a.base - b.base);
   const nextSeq = sorted.reduce((next, { seq }) => Math.max(next, seq + 1), 1);
   const listed = withKeptSegments(
@@ -108,4 +95,13 @@ export async function findSources(
     source && isAdopted ? { row: sources.rowOf(source, settings.engine), guards: stored(source).guards } : [],
   );
   return { plan: { ...plan, parts, listed }, sources, shared };
+}
+
+/** Holds until the topic's segments are deleted. If that has begun, they are about to get references instead. */
+async function storedGuard(meta: Meta, id: string): Promise<MetaGuard> {
+  const [live, deleted] = [await meta.get(liveKey(id)), await meta.get(deletingKey(id))];
+  const stored = live ?? (deleted && topicCodec.decode(deleted.value, deleted.key).undo ? deleted : undefined);
+  return stored
+    ? { key: stored.key, revision: stored.revision }
+    : { key: liveKey(id), revision: Number.MAX_SAFE_INTEGER };
 }

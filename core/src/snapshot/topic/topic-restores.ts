@@ -1,37 +1,36 @@
 /**
- * Restores single topics into the running cluster. The new topic gets a new id, and becomes visible in the last commit,
- * so clients never see a part of it. Any broker continues a restore whose node is down.
+ * Restores single topics in the running cluster, by an undo or as a copy (plan-restore.ts). A copy gets a new id, and
+ * becomes visible in the last commit, so clients never see a part of it. Any broker continues one whose node is down.
  */
 
 import { liveKey } from '../../chain/chain.ts';
-import { readReferences } from '../../chain/references.ts';
 import type { BlobStore } from '../../engine.ts';
 import { rowsOf } from '../../meta/rows-of.ts';
 import { sleep } from '../../runtime/async/sleep.ts';
+import { settlesWithin } from '../../runtime/async/timeout.ts';
 import { errorMessage } from '../../runtime/error-message.ts';
 import { errorToJson, isStorageError, RobustError, StorageError } from '../../runtime/errors.ts';
 import { isInternal } from '../../settings/internal.ts';
 import { mergeOverrides } from '../../settings/settings.ts';
 import type { InternalStorage } from '../../storage/interface.ts';
 import type { Topic } from '../../topic.ts';
-import {
-  originalAnnotation,
-  originalOf,
-  restoreAnnotations,
-  restoreTimeAnnotation,
-} from '../../topics/restored-start.ts';
+import { untilSealed } from '../../topics/deleted-topics.ts';
+import { originalAnnotation, restoreAnnotations, restoreTimeAnnotation } from '../../topics/restored-start.ts';
 import { deletingKey, restoringKey, type TopicRow, topicCodec, topicKey, topicOf } from '../../topics/table.ts';
+import type { Kept } from '../../topics/undo.ts';
 import { SnapshotFolder } from '../folder.ts';
 import type { SavedTopic } from '../format.ts';
 import { indexesOf } from '../live-topics.ts';
 import type { ShardPlan } from '../restore-plan.ts';
 import { withPin } from '../scheduled/pins.ts';
-import { chooseSnapshot, liveVersion, NEWEST } from './choose.ts';
-import { type FoundTopic, keptTopics, newestFirst } from './find.ts';
+import { type FoundTopic, findTopic } from './find.ts';
+import { nameTakenError, planRestore, type RestorePlan, type RestoreRequest } from './plan-restore.ts';
 import { reportOn } from './report.ts';
 import { endedKey, RESTORES, RestoreRow, type TopicRestore } from './restore-row.ts';
 import { restoredRow } from './restored-row.ts';
-import { findSources, type SavedShards } from './shard-sources.ts';
+import { findSources } from './shard-sources.ts';
+import { deletedSource, type Source, snapshotSource } from './source.ts';
+import { undoTopic } from './undo-topic.ts';
 import { writeShards } from './write-topic.ts';
 
 const POLL_MS = 5000;
@@ -46,17 +45,19 @@ export interface TopicRestoresOptions {
   readonly mayRun: boolean;
   readonly signal: AbortSignal;
   withStore<T>(run: (store: BlobStore) => Promise<T>): Promise<T>;
-  /** Restores what the brokers keep for the topic, before it is visible. It may be repeated. @returns notes */
-  restoreState(from: FoundTopic, to: Topic, isDryRun: boolean): Promise<string[]>;
+  /**
+   * Gives a copy what the brokers keep for its original, before it is visible. It may be repeated. After an undo, `to`
+   * has the original's id, and lacks only what was deleted by itself.
+   * @param snapshot the last one that has the original. @returns notes
+   */
+  restoreState(original: SavedTopic, snapshot: FoundTopic | undefined, to: Topic, isDryRun: boolean): Promise<string[]>;
 }
 
-export interface RestoreRequest {
-  readonly topic: string;
-  readonly as?: string | undefined;
-  /** Wall time. */
-  readonly at?: number | undefined;
-  readonly isDryRun?: boolean | undefined;
-}
+/** Tries of an undo, while clients create the topic again or change it. */
+const MAX_UNDO_TRIES = 10;
+/** How many snapshots an undo searches for its topic, which may be too new for any, and for how long. */
+const UNDO_SNAPSHOTS = 2;
+const UNDO_STATE_MS = 10_000;
 
 export class TopicRestores {
   /** The names of the topics that this node is restoring. */
@@ -70,57 +71,93 @@ export class TopicRestores {
   }
 
   /** Repeating the request returns the running restore. @throws SNAPSHOT_UNKNOWN, TOPIC_EXISTS, and as `createTopic` */
-  async start({ topic, as: name = topic, at, isDryRun }: RestoreRequest): Promise<TopicRestore> {
-    const { storage, withStore, restoreState, mayRun } = this.#options;
-    const { meta, clock, random, nodeId, engines } = this.#environment;
+  async start(request: RestoreRequest): Promise<TopicRestore> {
+    const { storage } = this.#options;
+    const { topic, as = topic, isDryRun } = request;
     if (isInternal(topic)) throw new StorageError('TOPIC_INVALID', `brokers keep their state in ${topic}`);
-    const known = await this.status(name);
-    if (known?.state === 'running' && known.from.name === topic && !isDryRun) return known;
+    const known = await this.status(as);
+    if (known?.state === 'running' && [known.from.name, known.from.id].includes(topic) && !isDryRun) return known;
+    for (let tries = 1; ; tries++) {
+      const plan = planRestore(request, await storage.services.keptTopics.list(topic));
+      if (plan.kind !== 'undo') return await this.#startCopy(request, plan);
+      try {
+        const undone = await undoTopic(storage, plan.kept, isDryRun);
+        return { ...undone, notes: [...undone.notes, ...(await this.#undoState(plan.kept, isDryRun === true))] };
+      } catch (error) {
+        if (!isStorageError(error, 'META_GUARD_FAILED') || tries >= MAX_UNDO_TRIES) throw error;
+      }
+    }
+  }
+
+  /** The topic is back by now, so this must not fail for want of the snapshots. @returns notes */
+  async #undoState({ row, at }: Kept, isDryRun: boolean): Promise<string[]> {
+    const { storage, cluster, withStore, restoreState } = this.#options;
+    const { meta, clock } = this.#environment;
+    const restoring = withStore(async (store) => {
+      const found = await findTopic(store, { meta, cluster }, ({ id }) => id === row.id, at, UNDO_SNAPSHOTS);
+      return found ? await restoreState(found.saved, found, topicOf(row, storage.policy), isDryRun) : [];
+    });
+    const why = await settlesWithin(clock, UNDO_STATE_MS, restoring).then(
+      (isDone) => !isDone && 'no answer in time',
+      errorMessage,
+    );
+    return why ? [`Could not look for deleted schemas in the snapshots: ${why}.`] : await restoring;
+  }
+
+  async #startCopy(request: RestoreRequest, plan: RestorePlan): Promise<TopicRestore> {
+    const { storage, withStore, restoreState, mayRun } = this.#options;
+    const { meta, random, nodeId } = this.#environment;
     const planned = await withStore(async (store): Promise<TopicRestore> => {
-      const snapshots = newestFirst(store, { ...this.#environment, cluster: this.#options.cluster }, at);
-      const live = await liveVersion(meta, storage.policy, topic);
-      const now = clock.wall();
-      const kept = at === undefined ? await keptTopics(meta, now) : new Set<string>();
-      const [found, ...others] = await chooseSnapshot(snapshots, { name: topic, at, live, now, kept, engines });
-      const { saved, manifest } = found;
-      const more = others.map(({ label, lost, manifest }) => {
-        const count = lost > 0 ? ` (${lost} lost record${lost === 1 ? '' : 's'})` : '';
-        return `Another snapshot, ${label}${count}: ${commandFor(topic, manifest, `${topic}-other`)}`;
-      });
-      const from = {
-        name: topic,
-        id: saved.id,
-        cluster: found.folder.cluster,
-        snapshot: manifest.name,
-        takenAt: manifest.takenAt,
-      };
-      const isDone = known?.id === saved.id && found.lost === 0;
-      if (known?.state === 'running' || (await storage.hasTopic(name)))
-        throw existsError(name, from, storage.topic(name), more, isDone);
+      const { source, found } = await this.#find(store, request.topic, plan);
+      const { saved, takenAt } = source;
+      const { as: name = saved.name, isDryRun } = request;
+      if ((await this.status(name))?.state === 'running' || (await storage.hasTopic(name)))
+        throw nameTakenError(name, request, plan);
+      const snapshot = plan.kind === 'snapshot' &&
+        found && { cluster: found.folder.cluster, snapshot: found.manifest.name };
+      const from = { name: saved.name, id: saved.id, takenAt, ...snapshot };
       const row = this.#rowOf(saved, { id: random.uuid(), name });
       await storage.createTopic(name, { overrides: { ...row.overrides, shards: row.shards }, validateOnly: true });
-      const shards = await this.#savedShards(found);
       const plans: ShardPlan[] = [];
-      for (const shard of indexesOf(row)) plans.push((await findSources(this.#environment, shards, shard)).plan);
-      const report = reportOn(saved, row, plans);
-      const notes = [
-        ...(found.lost > 0 && found.label !== NEWEST ? [`This is the last snapshot ${found.label}.`] : []),
-        ...(isDryRun ? await restoreState(found, topicOf(row, storage.policy), true) : []),
-        ...report.notes,
-        ...more,
-      ];
+      for (const shard of indexesOf(row)) plans.push((await findSources(this.#environment, source, shard)).plan);
+      const report = reportOn(saved, row, plans, plan.kind === 'snapshot');
+      const state = isDryRun ? await restoreState(saved, found, topicOf(row, storage.policy), true) : [];
       const counts = { copiedBytes: 0, node: mayRun ? nodeId : 0, tries: 0, failures: 0 };
+      const notes = [...state, ...report.notes];
       return { name, id: row.id, from, state: 'planned', shards: row.shards, ...report, notes, ...counts };
     });
-    if (isDryRun) return planned;
-    const job = new RestoreRow(this.#environment, planned);
+    if (request.isDryRun) return planned;
+    await storage.services.releaseName(planned.name);
+    const job = new RestoreRow({ meta, random }, planned);
     await job
-      .change({ state: 'running' }, { guards: [{ key: topicKey(name), revision: 0 }] })
+      .change({ state: 'running' }, { guards: [{ key: topicKey(planned.name), revision: 0 }] })
       .catch((error: unknown) => {
-        throw isStorageError(error, 'FENCED', 'META_GUARD_FAILED') ? existsError(name, planned.from) : error;
+        throw isStorageError(error, 'FENCED', 'META_GUARD_FAILED') ? nameTakenError(planned.name, request) : error;
       });
     if (mayRun) void this.#run(job);
     return job.value;
+  }
+
+  /** @throws SNAPSHOT_UNKNOWN */
+  async #find(
+    store: BlobStore,
+    name: string,
+    plan: RestorePlan,
+  ): Promise<{ source: Source; found?: FoundTopic | undefined }> {
+    const { meta } = this.#environment;
+    const { storage, cluster } = this.#options;
+    if (plan.kind !== 'snapshot') {
+      await untilSealed(this.#environment, plan.kept.row.id);
+      const source = await deletedSource(meta, storage.policy, plan.kept);
+      const isSame = ({ id }: SavedTopic): boolean => id === source.saved.id;
+      return { source, found: await findTopic(store, { meta, cluster }, isSame, source.takenAt) };
+    }
+    const found = await findTopic(store, { meta, cluster }, (saved) => saved.name === name, plan.until);
+    if (found !== undefined) return { source: await snapshotSource(meta, found), found };
+    const when = plan.until === undefined ? '' : ` up to ${new Date(plan.until).toISOString()}`;
+    throw new RobustError('SNAPSHOT_UNKNOWN', `no snapshot${when} has the topic ${name}`, {
+      hint: 'Check the name. `robust-server topic restore` lists what can be brought back, and `snapshot ls` the snapshots',
+    });
   }
 
   /** Of the latest restore under this name, for a day after its end. */
@@ -159,18 +196,6 @@ export class TopicRestores {
     return restoredRow(saved, target, this.#options.storage.policy, this.#environment.engines);
   }
 
-  async #savedShards({ folder, manifest, saved }: FoundTopic): Promise<SavedShards> {
-    const own = (await readReferences(this.#environment.meta)).filter(
-      ({ reference: { topicId, kept, isReleased } }) => topicId === saved.id && kept && !isReleased,
-    );
-    return {
-      saved,
-      takenAt: manifest.takenAt,
-      segments: await folder.segments(saved),
-      kept: Map.groupBy(own, (one) => one.reference.shard),
-    };
-  }
-
   /** Never rejects. After an error that may pass, the next poll tries again. */
   async #run(job: RestoreRow): Promise<void> {
     const { clock, logger, nodeId } = this.#environment;
@@ -179,7 +204,7 @@ export class TopicRestores {
     this.running.add(name);
     try {
       await job.change({ node: nodeId, tries: tries + 1 });
-      await this.#options.withStore((store) => this.#attempt(job, new SnapshotFolder(store, job.value.from.cluster)));
+      await this.#options.withStore((store) => this.#attempt(job, store));
       logger.info({ topic: name, snapshot: job.value.from.snapshot }, 'a topic was restored');
     } catch (cause) {
       if (this.#options.signal.aborted || job.isTakenOver) return;
@@ -199,41 +224,60 @@ export class TopicRestores {
     }
   }
 
-  async #attempt(job: RestoreRow, folder: SnapshotFolder): Promise<void> {
-    const { storage, signal, restoreState } = this.#options;
-    const { clock, holds } = this.#environment;
-    const { name, id, from } = job.value;
-    await withPin(folder, from.snapshot, clock, async () => {
-      const manifest = await folder.manifest(from.snapshot);
+  async #attempt(job: RestoreRow, store: BlobStore): Promise<void> {
+    const { storage, cluster } = this.#options;
+    const { meta, clock } = this.#environment;
+    const { id, snapshot, cluster: owner = cluster } = job.value.from;
+    const folder = new SnapshotFolder(store, owner);
+    if (snapshot === undefined) {
+      const kept = (await storage.services.keptTopics.list(job.value.from.name)).find(({ row }) => row.id === id);
+      if (kept === undefined || kept.state === 'removed')
+        throw new RobustError('TOPIC_UNKNOWN', 'the deleted topic has been erased, has expired or is in use again');
+      const { source, found } = await this.#find(store, id, { kind: 'deleted', kept });
+      return await this.#write(job, folder, source, found);
+    }
+    await withPin(folder, snapshot, clock, async () => {
+      const manifest = await folder.manifest(snapshot);
       const topics = await Array.fromAsync(folder.topics(manifest));
-      const saved = topics.find((one) => one.id === from.id);
-      if (saved === undefined) throw new RobustError('SNAPSHOT_UNKNOWN', `snapshot ${from.snapshot} was replaced`);
+      const saved = topics.find((one) => one.id === id);
+      if (saved === undefined) throw new RobustError('SNAPSHOT_UNKNOWN', `snapshot ${snapshot} was replaced`);
       const found = { folder, manifest, topics, saved };
-      const [row, shards] = [this.#rowOf(saved, job.value), await this.#savedShards(found)];
-      const topic = topicOf(row, storage.policy);
-      const ends = await writeShards({ ...shards, environment: this.#environment, folder, job, topic, signal });
-      const notes = [...(await restoreState(found, topic, false)), ...job.value.notes];
-      for (const owner of holds.owners()) await owner.beforeCreate(name);
-      const overrides = mergeOverrides(row.overrides, {
-        annotations: {
-          ...restoreAnnotations(ends),
-          ...restoreTimeAnnotation(this.#environment.clock.wall()),
-          ...originalAnnotation(saved, manifest.takenAt),
-        },
-      });
-      const puts = [
-        { key: topicKey(name), value: topicCodec.encode({ ...row, overrides }) },
-        { key: liveKey(id), value: new Uint8Array(0) },
-      ];
-      const done = {
-        state: 'done',
-        endedAt: clock.wall(),
-        copiedBytes: job.value.bytes,
-        notes,
-        error: undefined,
-      } as const;
-      await job.change(done, { guards: [{ key: topicKey(name), revision: 0 }], puts });
+      await this.#write(job, folder, await snapshotSource(meta, found), found);
     });
+  }
+
+  async #write(job: RestoreRow, folder: SnapshotFolder, source: Source, found: FoundTopic | undefined): Promise<void> {
+    const { storage, signal, restoreState } = this.#options;
+    const { meta, clock, holds } = this.#environment;
+    const [{ name, id }, { saved, takenAt }] = [job.value, source];
+    const row = this.#rowOf(saved, job.value);
+    const topic = topicOf(row, storage.policy);
+    // the last topic with this name, whose offsets clients may still have
+    const [last] = await storage.services.keptTopics.list(name);
+    const used = last?.row.id === saved.id ? (await deletedSource(meta, storage.policy, last)).saved.shards : undefined;
+    const ends = await writeShards({ ...source, used, environment: this.#environment, folder, job, topic, signal });
+    const notes = [...(await restoreState(saved, found, topic, false)), ...job.value.notes];
+    for (const owner of holds.owners()) await owner.beforeCreate(name);
+    const annotations = {
+      ...restoreAnnotations(ends),
+      ...restoreTimeAnnotation(clock.wall()),
+      ...originalAnnotation(saved, takenAt),
+    };
+    const puts = [
+      {
+        key: topicKey(name),
+        value: topicCodec.encode({ ...row, overrides: mergeOverrides(row.overrides, { annotations }) }),
+      },
+      { key: liveKey(id), value: new Uint8Array(0) },
+    ];
+    const done = {
+      state: 'done',
+      endedAt: clock.wall(),
+      copiedBytes: job.value.bytes,
+      notes,
+      error: undefined,
+    } as const;
+    await job.change(done, { guards: [{ key: topicKey(name), revision: 0 }], puts });
   }
 }
 
@@ -242,24 +286,4 @@ function mayPass(error: unknown): boolean {
   return (
     (error instanceof RobustError && error.retryable) || isStorageError(error, 'SEGMENT_UNKNOWN', 'FENCED', 'TIMEOUT')
   );
-}
-
-function existsError(
-  name: string,
-  from: TopicRestore['from'],
-  existing?: Topic,
-  more: readonly string[] = [],
-  isDone = false,
-): StorageError {
-  let what = 'exists or is being restored';
-  if (isDone || (existing && originalOf(existing)?.id === from.id)) what = 'is restored already';
-  else if (name === from.name && existing && existing.id !== from.id)
-    what = 'was created again after its deletion, perhaps by a client';
-  return new StorageError('TOPIC_EXISTS', `topic ${name} ${what}, and a restore never overwrites`, {
-    hint: [`Restore it under another name: ${commandFor(from.name, from, `${name}-restored`)}`, ...more].join('\n'),
-  });
-}
-
-function commandFor(topic: string, { takenAt }: { readonly takenAt: number }, as: string): string {
-  return `robust-server topic restore ${topic} --at ${new Date(takenAt).toISOString()} --as ${as}`;
 }

@@ -24,13 +24,15 @@ import { isArchiveTier } from '../../settings/tiers.ts';
 import { instanceOf, ownDisk, type ShardEnvironment } from '../../shard/environment.ts';
 import type { Topic } from '../../topic.ts';
 import type { SnapshotFolder } from '../folder.ts';
+import type { SavedShard } from '../format.ts';
 import { forEachConcurrently } from '../jobs.ts';
 import { indexesOf } from '../live-topics.ts';
 import { SEQS_PER_ATTEMPT } from '../restore.ts';
 import { type RestoreShardOptions, restoreShard } from '../restore-shard.ts';
 import { durableEngine } from '../restored-settings.ts';
 import type { RestoreRow } from './restore-row.ts';
-import { findSources, type SavedShards } from './shard-sources.ts';
+import { findSources } from './shard-sources.ts';
+import type { Source } from './source.ts';
 
 /** Clients of other topics share this node's event loop and engines. */
 const SHARD_CONCURRENCY = 2;
@@ -40,7 +42,9 @@ const ROWS_PER_COMMIT = 30;
 const BYTES_PER_COMMIT = META_LIMITS.bytes / 4;
 const PROGRESS_MS = 1000;
 
-export interface Attempt extends SavedShards {
+export interface Attempt extends Source {
+  /** Where the shards of the original have ended, if the copy gets its name and the cluster still knows that. */
+  readonly used: readonly SavedShard[] | undefined;
   readonly environment: ShardEnvironment;
   readonly folder: SnapshotFolder;
   readonly job: RestoreRow;
@@ -115,6 +119,7 @@ async function writeShard(
     archives: sources,
     abortsOpen: true,
     skipsOffsets: true,
+    nextOffset: nextOffsetOf(attempt, shard),
     skips: skipsFor('snapshot', { ms: elapsedMs }),
     topic,
     index: shard,
@@ -131,6 +136,14 @@ async function writeShard(
   for (const some of inCommits(rows.map(onDisk), (row) => row)) await job.change({}, { puts: some.map(putOf) });
   await job.change({ failures: 0 }, { puts: [{ key: headKey(topic.id, shard), value: headCodec.encode(head) }] });
   return head.reserved;
+}
+
+/** Under another name, no client has offsets. A gap of one ends the transactions that are open. */
+function nextOffsetOf({ saved, used, topic }: Attempt, shard: number): number | undefined {
+  const { end = 0, openFrom } = saved.shards[shard] ?? {};
+  const last = topic.name === saved.name ? used?.[shard] : { end, staleSince: undefined };
+  if (last === undefined || last.staleSince !== undefined) return undefined;
+  return Math.max(last.end, openFrom === undefined ? end : end + 1);
 }
 
 /** Spares higher sequence numbers, because a node that was frozen here may have been replaced. */

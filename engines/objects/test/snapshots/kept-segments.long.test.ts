@@ -114,18 +114,20 @@ test("a restarted schedule reads its last snapshot's list of topics once", async
   expect(topics).toHaveBeenCalledTimes(1);
 });
 
-test('a lowered retention keeps nothing that was written under it', async () => {
-  const world = await backedUp(ON_BUCKET);
+test('after a lowered retention, records stay no longer than under the earlier one', async () => {
+  const world = await backedUp({ ...ON_BUCKET, retention: { ms: 2 * DAY } });
   await world.commit('retention');
   await world.write('orders', 'later', 2000);
   await world.wait(DAY + 2 * HOUR);
-  expect(['first', 'later'].map(world.inStore)).toEqual([true, false]);
+  expect(['first', 'later'].map(world.inStore)).toEqual([true, true]);
+  await world.wait(2 * DAY, HOUR);
+  expect(world.inStore('later')).toBe(false);
 });
 
 test.each([
   ['the erase flag', {}, { erase: true }],
   ['keepDeleted: false', { keepsDeleted: false }, {}],
-  ['copyArchives', { copiesArchives: true }, {}],
+  ['copyArchives and the erase flag', { copiesArchives: true }, { erase: true }],
 ])('with %s, a deleted topic leaves its store within eraseWithinMs', async (_, settings, options) => {
   const world = await backedUp(ON_BUCKET, settings);
   await world.clock.run(world.storage().deleteTopic('orders', options));
@@ -137,21 +139,26 @@ test.each([
   expect(notes.some((note) => note.includes('offsets 0-2 of shard 0'))).toBe(!isCopied);
 });
 
-test.each(['image', 'write-ahead object'])(
-  'a kept segment does not delay the erasure of a topic that shares its %s',
-  async (shared) => {
-    const world = await backedUp(ON_BUCKET, {}, { visits: ON_BUCKET });
-    await world.clock.run(Promise.all([world.append('orders', 'fourth'), world.append('visits', 'erase-me')]));
-    if (shared === 'image') await world.pass(2 * MINUTE);
-    else await world.clock.run(world.cluster.shard('orders', 0).shard.log.rollNow());
-    await world.commit('deletion');
-    await world.clock.run(world.storage().deleteTopic('visits', { erase: true }));
-    await world.wait(DAY);
-    expect(world.inStore('erase-me')).toBe(false);
-    await world.backup.restoreTopic('orders');
-    expect(await keysOf(world, 'orders')).toEqual(shared === 'image' ? [...KEYS, 'fourth'] : KEYS);
-  },
-);
+test.each([
+  ['image', 'deleted'],
+  ['write-ahead object', 'deleted'],
+  ['image', 'replaced'],
+  ['write-ahead object', 'replaced'],
+])('an erased topic leaves the %s that it shares with a %s one in time', async (shared, state) => {
+  const world = await backedUp(ON_BUCKET, {}, { visits: ON_BUCKET });
+  await world.clock.run(Promise.all([world.append('orders', 'fourth'), world.append('visits', 'erase-me')]));
+  if (shared === 'image') await world.pass(2 * MINUTE);
+  else await world.clock.run(world.cluster.shard('orders', 0).shard.log.rollNow());
+  await world.commit('deletion');
+  if (state === 'replaced') await world.clock.run(world.storage().createTopic('orders'));
+  await world.clock.run(world.storage().deleteTopic('visits', { erase: true }));
+  await world.wait(DAY);
+  expect(world.inStore('erase-me')).toBe(false);
+  await world.backup.restoreTopic('orders', { as: 'whole' });
+  expect(await keysOf(world, 'whole')).toEqual([...KEYS, 'fourth']);
+  await world.backup.restoreTopic('orders', { as: 'saved', at: world.at + (shared === 'image' ? 2 * MINUTE : 0) });
+  expect(await keysOf(world, 'saved')).toEqual(shared === 'image' ? [...KEYS, 'fourth'] : KEYS);
+});
 
 test('an erasure covers what a deleted copy of the topic keeps', async () => {
   const world = await backedUp(ON_BUCKET);
@@ -161,7 +168,7 @@ test('an erasure covers what a deleted copy of the topic keeps', async () => {
   await world.pass(3 * MINUTE);
   const { id } = world.storage().topic('orders');
   await world.clock.run(world.storage().deleteTopic('orders', { erase: true }));
-  await world.clock.run(servicesOf(world.storage()).keptSegments.erase('orders', id));
+  await world.clock.run(servicesOf(world.storage()).keptTopics.erase('orders', id));
   await world.wait(DAY);
   expect(world.inStore('first')).toBe(false);
 });
@@ -193,7 +200,7 @@ test('a drill follows a kept segment that production moves meanwhile', async () 
 
 test('an erasure just after the deletion keeps nothing', async () => {
   const world = await backedUp(ON_BUCKET);
-  const kept = servicesOf(world.storage()).keptSegments;
+  const kept = servicesOf(world.storage()).keptTopics;
   expect(
     await world.clock.run(
       world

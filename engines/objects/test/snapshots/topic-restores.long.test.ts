@@ -14,16 +14,17 @@ const KINDS = {
 };
 const CASES = Object.keys(KINDS).flatMap((kind) => Object.keys(MISTAKES).map((mistake) => [kind, mistake]));
 
-test.each(CASES)('a %s topic comes back after a %s, and new records follow a gap', async (kind, mistake) => {
+test.each(CASES)('a %s topic is copied after a %s, and no offset is used again', async (kind, mistake) => {
   const world = await backedUp(KINDS[kind]);
+  const { next } = await world.write('orders', 'after the snapshot');
   await world.commit(mistake);
   await world.wait(2 * DAY);
   const name = mistake === 'deletion' ? 'orders' : 'before';
-  const options = mistake === 'deletion' ? {} : { as: name, at: world.at };
-  expect(await world.backup.restoreTopic('orders', options)).toMatchObject({ state: 'done', records: 3 });
+  const restore = await world.backup.restoreTopic('orders', { as: name, at: world.at });
+  expect(restore).toMatchObject({ state: 'done', records: 3 });
   expect(world.storage().topic(name).settings).toMatchObject({ ...KINDS[kind], retention: { ms: 7 * DAY } });
   const { base } = await world.write(name, 'new');
-  expect(base).toBeGreaterThan(1000);
+  expect(base).toBe(name === 'orders' ? next : KEYS.length);
   expect(await world.offsetsOf(name)).toEqual([0, 1, 2, base]);
   expect(
     (await world.clock.run(world.storage().layout(world.storage().topic(name), { shards: { start: 0, end: 0 } })))
@@ -37,7 +38,7 @@ test.each(CASES)('a %s topic comes back after a %s, and new records follow a gap
 test.each(['bucket', 'archived'])('a restored %s topic copies nothing, and outlives `keep`', async (kind) => {
   const world = await backedUp({ ...KINDS[kind], retention: { ms: -1 } });
   await world.commit('deletion');
-  const { bytes, sharedBytes } = await world.backup.restoreTopic('orders');
+  const { bytes, sharedBytes } = await world.backup.restoreTopic('orders', { at: world.at });
   expect([bytes, sharedBytes > 6000]).toEqual([0, true]);
   await world.wait(10 * DAY);
   expect([await keysOf(world, 'orders'), world.keptBytes()]).toEqual([KEYS, 0]);
@@ -74,7 +75,7 @@ test.each([
   }
 });
 
-test.each(Object.keys(KINDS))('a %s topic comes back with committed transactions only', async (kind) => {
+test.each(Object.keys(KINDS))('the copy of a %s topic has committed transactions only', async (kind) => {
   const world = await backedUp(KINDS[kind]);
   const { shard } = world.cluster.shard('orders', 0);
   for (const [id, outcome] of ['commit', 'abort', undefined].entries()) {
@@ -85,11 +86,14 @@ test.each(Object.keys(KINDS))('a %s topic comes back with committed transactions
   }
   await world.write('orders', 'plain', 2000);
   await world.pass(3 * MINUTE);
+  const at = world.clock.wall();
   await world.commit('deletion');
-  const { notes } = await world.backup.restoreTopic('orders');
-  await world.write('orders', 'new');
-  expect(await keysOf(world, 'orders')).toEqual([...KEYS, 'commit', 'plain', 'new']);
-  expect(notes.join()).toContain('transactions that were open');
+  for (const options of [{ as: 'copy' }, { as: 'orders', at }]) {
+    const { notes } = await world.backup.restoreTopic('orders', options);
+    await world.write(options.as, 'new');
+    expect(await keysOf(world, options.as)).toEqual([...KEYS, 'commit', 'plain', 'new']);
+    expect(notes.join()).toContain('transactions that were open');
+  }
 });
 
 test.each(Object.keys(KINDS))('a %s topic comes back after compaction was turned on', async (kind) => {
@@ -133,26 +137,22 @@ test.each(['bucket', 'archived'])('compaction that merges the segments of a %s t
   expect(await count('orders')).toBe(left);
 });
 
-test.each(['trim', 'retention'])(
-  'without a time, a restore goes back before the %s of a busy topic',
-  async (mistake) => {
-    const world = await backedUp(ON_BUCKET, {}, { other: {} });
-    await world.write('other', 'key');
-    await world.commit('deletion').then(() => world.backup.restoreTopic('orders'));
-    await world.write('orders', 'fourth', 2000);
-    await world.pass(3 * MINUTE);
-    await world.commit(mistake);
-    await world.clock.run(world.storage().alterTopic('orders', { retention: { ms: 7 * DAY } }));
-    await world.write('orders', 'later');
-    await world.clock.run(world.storage().deleteTopic('other'));
-    await world.pass(2 * MINUTE);
-    const { notes } = await world.backup.restoreTopic('orders', { as: 'copy' });
-    const at = Date.parse(/the newest: .* --at (\S+)/.exec(notes.join('\n'))[1]);
-    await world.backup.restoreTopic('orders', { as: 'newest', at });
-    expect(await keysOf(world, 'copy')).toEqual([...KEYS, 'fourth']);
-    expect(await keysOf(world, 'newest')).toContain('later');
-  },
-);
+test.each(['trim', 'retention'])('without a time, a copy goes back before the %s of a busy topic', async (mistake) => {
+  const world = await backedUp(ON_BUCKET, {}, { other: {} });
+  await world.write('other', 'key');
+  await world.commit('deletion').then(() => world.backup.restoreTopic('orders'));
+  await world.write('orders', 'fourth', 2000);
+  await world.pass(3 * MINUTE);
+  await world.commit(mistake);
+  await world.clock.run(world.storage().alterTopic('orders', { retention: { ms: 7 * DAY } }));
+  await world.write('orders', 'later');
+  await world.clock.run(world.storage().deleteTopic('other'));
+  await world.pass(2 * MINUTE);
+  await world.backup.restoreTopic('orders', { as: 'copy' });
+  await world.backup.restoreTopic('orders', { as: 'newest', at: world.clock.wall() });
+  expect(await keysOf(world, 'copy')).toEqual([...KEYS, 'fourth']);
+  expect(await keysOf(world, 'newest')).toContain('later');
+});
 
 test('a topic whose records had expired comes back empty, with its latest settings', async () => {
   const world = await backedUp({ retention: { ms: 5 * MINUTE } });
@@ -171,7 +171,7 @@ test('a restore never overwrites, and prefers the deleted topic to the one that 
   await world.write('orders', 'new');
   await world.pass(2 * MINUTE);
   await expect(world.backup.restoreTopic('orders')).rejects.toMatchObject({
-    message: expect.stringContaining('created again'),
+    message: expect.stringContaining('created anew'),
     hint: expect.stringContaining('--as orders-restored'),
   });
   await expect(world.backup.restoreTopic('other')).rejects.toMatchObject({ code: 'SNAPSHOT_UNKNOWN' });
@@ -207,10 +207,11 @@ test.each([
   for (const name of Object.keys(topics)) await clock.run(world.storage().deleteTopic(name));
   await world.pass(MINUTE);
   const restored = [];
+  const at = clock.wall();
   for (let calls = 0; calls < 60; calls += 4) {
     const [topic, as] = [Object.keys(topics)[calls % 8 === 0 ? 0 : 1], `copy-${calls}`];
     const node = cluster.running.at(-1);
-    await clock.run(backup.restores(node).start({ topic, as }));
+    await clock.run(backup.restores(node).start({ topic, as, ...(calls % 16 < 8 && { at }) }));
     Object.assign(node.process, { callsLeft: calls, onLastCall: fault });
     await world.pass(MINUTE / 2);
     node.process.callsLeft = Number.POSITIVE_INFINITY;
@@ -253,7 +254,7 @@ test.each(['backup', 'lake'])('a restore waits while the store %s is down, and r
     if (hasBegun && down === 'backup') throw new StorageError('STORE_UNAVAILABLE', 'the store is down');
     if (hasBegun) cluster.stores.get('lake').weather = { ...NO_FAULTS, lost: 1 };
   };
-  await clock.run(backup.restores().start({ topic: 'orders' }));
+  await clock.run(backup.restores().start({ topic: 'orders', at: clock.wall() }));
   await world.pass(3 * MINUTE);
   if (down === 'backup') {
     expect(await backup.restores().status('orders')).toMatchObject({
@@ -268,7 +269,7 @@ test.each(['backup', 'lake'])('a restore waits while the store %s is down, and r
 });
 
 test('a restore from a damaged snapshot fails, frees its name and leaves nothing', async () => {
-  const world = await backedUp(KINDS.journal);
+  const world = await backedUp(KINDS.journal, { keepsDeleted: false });
   await world.commit('deletion');
   for (const name of world.holding('first')) world.backup.files.get(name).fill(0);
   expect(await world.backup.restoreTopic('orders')).toMatchObject({ state: 'failed' });

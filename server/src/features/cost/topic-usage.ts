@@ -3,6 +3,7 @@
 import type { Topic } from '@robustmq/core';
 import { Pace } from '@robustmq/core/internal/runtime';
 import { archiveTiers, instancesOf } from '@robustmq/core/internal/settings';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import type { AdminContext } from '../../admin/context.ts';
 import { withAbsentOwners } from '../../admin/node-reports.ts';
 import type { TopicExtension } from '../topics/topic-extension.ts';
@@ -126,6 +127,7 @@ async function addStored(
 ): Promise<void> {
   const storage = context.storage();
   const stored = await storage.placement.stored(topics);
+  const shared = await servicesOf(storage).keptSegments.sharedBytes((id) => storage.topicById(id) !== undefined);
   const { nodeId } = context.status();
   const pace = new Pace(context.clock);
   for (const { instance, shards } of stored)
@@ -134,6 +136,7 @@ async function addStored(
       if (turn !== undefined) await turn;
       if (storage.ownerOf(topic, shard).node !== nodeId) continue;
       const sums = sumsOf(topic);
-      sums[instance] = (sums[instance] ?? 0) + bytes;
+      sums[instance] =
+        (sums[instance] ?? 0) + Math.max(0, bytes - (shared.get(`${topic.id}/${shard}/${instance}`) ?? 0));
     }
 }

@@ -22,7 +22,7 @@ const NO_RESTORE = '`topic restore` does not bring dead letters back. Only a res
 export function lettersInDeletion(context: AdminContext): TopicExtension {
   const { storage } = context;
   return {
-    deletionLoss: (topic) => lossOf(context, topic),
+    deletionLoss: (topic, isKept) => lossOf(context, topic, isKept),
     deleteQuery: {
       dropRetried: 'true: also if queues have not finished its retried dead letters, which are then lost',
     },
@@ -30,8 +30,9 @@ export function lettersInDeletion(context: AdminContext): TopicExtension {
       const topic = storage().topic(name);
       if (!parseSwitch('dropRetried', query.dropRetried) && topic !== undefined) await refuseRetried(context, topic);
       const response = await next();
-      // after a deletion through another protocol, the queues' cleanup does this
-      if (topic !== undefined) await deleteLetters(context, letterTopicOf(topic), parseSwitch('erase', query.erase));
+      // after a deletion through another protocol, and once an undo is no longer possible, the queues' cleanup does this
+      if (topic !== undefined && !storage().keptTopic(topic.id))
+        await deleteLetters(context, letterTopicOf(topic), parseSwitch('erase', query.erase));
       return response;
     },
   };
@@ -78,14 +79,19 @@ async function refuseRetried({ clock, services }: AdminContext, topic: Topic): P
   if (retries.length > 0) throw confirmationRequired(retriesText(retries));
 }
 
-async function lossOf({ clock, services }: AdminContext, topic: Topic): Promise<DeletionLoss | undefined> {
+async function lossOf(
+  { clock, services }: AdminContext,
+  topic: Topic,
+  isKept: boolean,
+): Promise<DeletionLoss | undefined> {
   const letters = services.get(Queues).unfinishedLetters;
   const ended = new AbortController();
   const counting = Promise.all([letters.count(topic, ended.signal), letters.retriedFrom(topic)]);
   const isCounted = await settlesWithin(clock, COUNT_TIMEOUT_MS, counting).catch(() => false);
   ended.abort();
   if (!isCounted) return { lines: ['Could not count the dead letters that go with it.', NO_RESTORE] };
-  const [{ pending, retried }, ofOthers] = await counting;
+  const [counted, ofOthers] = await counting;
+  const { pending, retried } = isKept ? { pending: 0, retried: 0 } : counted;
   const own = [
     ...(pending > 0 ? [`${pluralize(pending, 'dead letter')} in ${topic.name}${BUILT_IN_LETTERS_SUFFIX}`] : []),
     ...(retried > 0 ? [`${pluralize(retried, 'retried message')} that its queues have not finished`] : []),

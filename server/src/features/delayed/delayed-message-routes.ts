@@ -64,7 +64,9 @@ const STEP_MESSAGES = 200;
 /** Delayed messages from any protocol. Permissions are checked on the target topic. */
 export function delayedMessageRoutes(app: FastifyInstance, context: AdminContext): void {
   const later = (): DelayedMessages => context.services.get(DelayedMessages);
-  context.topicExtensions.push({ deletionLoss: (topic) => delayedLoss(context, topic) });
+  context.topicExtensions.push({
+    deletionLoss: async (topic, isKept) => (isKept ? undefined : await delayedLoss(context, topic)),
+  });
 
   app.post<{ Params: { name: string } } & { Body: ScheduleJson }>(
     `${TOPICS}/:name/later`,

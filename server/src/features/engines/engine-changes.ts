@@ -212,7 +212,9 @@ export class EngineChanges {
     const { meta, clock } = this.#options.common;
     for (const until = clock.monotonic() + PURGE_MS; ; await sleep({ clock }, POLL_MS)) {
       // no snapshot can use them without the instance
-      await servicesOf(this.#options.storage).keptSegments.giveUp(({ row }) => row.instance === name);
+      const { keptTopics, keptSegments } = servicesOf(this.#options.storage);
+      await keptTopics.giveUpOn(name);
+      await keptSegments.giveUp(({ row }) => row.instance === name);
       const { length } = await droppedSegments(meta, name);
       if (length === 0) return;
       if (clock.monotonic() >= until) throw notEmpty(name, length, 'segment');

@@ -11,8 +11,8 @@ export interface TopicExtension {
   check?(request: FastifyRequest, name: string, settings: TopicOverrides): Promise<void>;
   /** Sentences that say what the new settings would destroy outside the log, where no snapshot has it. */
   losses?(topic: Topic, after: TopicSettings, changes: readonly DeletingChange[]): Promise<string[]>;
-  /** What the deletion of the topic would destroy besides its log. `topic restore` brings none of it back. */
-  deletionLoss?(topic: Topic): Promise<DeletionLoss | undefined>;
+  /** What the deletion of the topic would destroy besides its log, for good. @param isKept it can be undone */
+  deletionLoss?(topic: Topic, isKept: boolean): Promise<DeletionLoss | undefined>;
   /** The engine instance, or other store, that it writes to under these settings. */
   store?(settings: TopicSettings): string | undefined;
   /** More fields for the topic's description. */

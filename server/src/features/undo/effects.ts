@@ -4,8 +4,8 @@ import type { Shard, Topic, TopicSettings } from '@robustmq/core';
 import { lagFrom } from '@robustmq/core/internal/broker';
 import { formatUnit } from '@robustmq/core/internal/cli';
 import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
-import { type DeletingChange, deletingChanges, valueAt } from '@robustmq/core/internal/settings';
-import { knownRetentions, readReferences } from '@robustmq/core/internal/shard';
+import { type DeletingChange, deletingChanges, instancesOf, valueAt } from '@robustmq/core/internal/settings';
+import { canUndo, knownRetentions, readReferences } from '@robustmq/core/internal/shard';
 import { originalOf } from '@robustmq/core/internal/topics';
 import type { AdminContext } from '../../admin/context.ts';
 import { roughSize } from '../../cli/progress.ts';
@@ -55,6 +55,8 @@ interface Removal {
   /** It keeps nothing for snapshots. */
   readonly erases?: boolean;
   readonly isDeleted?: boolean;
+  /** How long `topic restore` can undo it; 0: not at all. */
+  readonly undoMs?: number;
   /** The number of messages that a purge removes. */
   readonly purged?: number;
   /** The shards whose durable readers have not answered. */
@@ -62,9 +64,10 @@ interface Removal {
 }
 
 export async function deletionEffects(context: AdminContext, topic: Topic, erases: boolean): Promise<EffectsJson> {
+  const undoMs = erases ? 0 : await undoTime(context, topic);
   const [inLog, ...others] = await Promise.all([
-    effectsOnLog(context, topic, { lossOf: (shard) => lossOfNewest(shard, Infinity), erases, isDeleted: true }),
-    ...context.topicExtensions.map((extension) => extension.deletionLoss?.(topic)),
+    effectsOnLog(context, topic, { lossOf: (shard) => lossOfNewest(shard, Infinity), erases, isDeleted: true, undoMs }),
+    ...context.topicExtensions.map((extension) => extension.deletionLoss?.(topic, undoMs > 0)),
   ]);
   const outside = others.filter((loss) => loss !== undefined);
   if (outside.length === 0) return inLog;
@@ -88,9 +91,12 @@ export async function changeEffects(
   const [deleting, after] = [deletingChanges(topic, changed), changed.settings];
   const ofLog = deleting.filter(({ setting }) => !setting.startsWith('table.'));
   const unanswered = new Set<Shard>();
+  // compaction and expiry rewrite segments, so only a snapshot has their records
+  const takesOldest = ofLog.length > 0 && ofLog.every(({ takes }) => takes === 'old' || takes === 'excess');
+  const undoMs = takesOldest ? await undoTime(context, topic) : 0;
   const lossOf = (shard: Shard): Promise<Loss> => lossByChange(context, shard, ofLog, after, unanswered);
   const [inLog, ...others] = await Promise.all([
-    ofLog.length > 0 ? effectsOnLog(context, topic, { lossOf, erases, unanswered }) : noEffects(NONE_NOW),
+    ofLog.length > 0 ? effectsOnLog(context, topic, { lossOf, erases, unanswered, undoMs }) : noEffects(NONE_NOW),
     ...context.topicExtensions.map((extension) => extension.losses?.(topic, after, deleting)),
   ]);
   const outside = others.flatMap((lines) => lines ?? []);
@@ -136,11 +142,15 @@ export async function purgeEffects(
 
 /** What the erasure of a name gives up of topics that are deleted already. */
 export async function keptEffects({ storage }: AdminContext, name: string): Promise<EffectsJson | undefined> {
-  const bytes = (await readReferences(storage().environment.meta))
+  const { environment, services } = storage();
+  const deleted = (await services.keptTopics.list(name)).filter(({ state }) => state !== 'removed');
+  let bytes = (await readReferences(environment.meta))
     .filter(({ reference: { kept, isReleased } }) => kept?.name === name && !isReleased)
+    .filter(({ reference }) => !deleted.some(({ row }) => row.id === reference.topicId))
     .reduce((sum, { reference }) => sum + reference.row.bytes, 0);
+  for (const kept of deleted) bytes += (await services.keptTopics.amountOf(kept)).bytes;
   const line = `This erases ${roughSize(bytes)} of records with this name that were deleted earlier.`;
-  return bytes > 0 ? { bytes, backup: 'no', changes: [], lines: [line] } : undefined;
+  return bytes > 0 || deleted.length > 0 ? { bytes, backup: 'no', changes: [], lines: [line] } : undefined;
 }
 
 async function effectsOnLog(context: AdminContext, topic: Topic, removal: Removal): Promise<EffectsJson> {
@@ -179,6 +189,14 @@ async function effectsOnLog(context: AdminContext, topic: Topic, removal: Remova
   }
 }
 
+async function undoTime({ storage, clock }: AdminContext, topic: Topic): Promise<number> {
+  const { environment } = storage();
+  const isShort = instancesOf(topic.settings).some((instance) => environment.shortage.affectsOnAnyNode(instance));
+  if (isShort || !canUndo(environment, topic)) return 0;
+  const keepMs = environment.keepTime.refresh();
+  return (await settlesWithin(clock, TIMEOUT_MS, keepMs).catch(() => false)) ? await keepMs : 0;
+}
+
 function backupWithLossOutside({ backup = 'no' }: EffectsJson): Backup[0] {
   return backup === 'yes' ? 'partly' : backup;
 }
@@ -211,9 +229,11 @@ async function backupOf(
   context: AdminContext,
   topic: Topic,
   losses: readonly Loss[],
-  { erases, isDeleted }: Removal,
+  { erases, isDeleted, undoMs }: Removal,
   signal: AbortSignal,
 ): Promise<Backup> {
+  if (undoMs)
+    return ['yes', `To undo it within ${formatUnit('ms', undoMs)}: robust-server topic restore ${topic.name}`];
   // no queue could be declared on a topic with the prefixes that AMQP uses for special names
   const as = isDeleted ? topic.name : `${topic.name.replace(/^amqp-[-.]+/, 'queue-').slice(0, 240)}-before`;
   const original = originalOf(topic);

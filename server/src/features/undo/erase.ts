@@ -28,7 +28,7 @@ export function erasing(context: AdminContext): TopicExtension {
       if (!parseSwitch('erase', request.query.erase)) return await next();
       allow(request, 'alter');
       const { id } = storage().topic(name) ?? {};
-      const erase = async () => await servicesOf(storage()).keptSegments.erase(name, id);
+      const erase = async () => await servicesOf(storage()).keptTopics.erase(name, id);
       if (id === undefined && (await erase())) return await refuseCopies(context, name);
       const response = await next({ erase: true }).catch(async (error: unknown) => {
         if (!isStorageError(error, 'TOPIC_UNKNOWN')) throw error;

@@ -4,7 +4,7 @@ import { deniesTopic } from '@robustmq/broker-common/internal/access';
 import { restoreSchemas, Schemas } from '@robustmq/broker-common/internal/schemas';
 import { isPositionIn, restorePositions } from '@robustmq/broker-kafka/internal/mirror';
 import { isStorageError, type Topic } from '@robustmq/core';
-import { type FoundTopic, savedRecords, savedRows } from '@robustmq/core/internal/snapshot';
+import { type FoundTopic, type SavedTopic, savedRecords, savedRows } from '@robustmq/core/internal/snapshot';
 import type { AdminContext } from '../../admin/context.ts';
 import { ruleProblem } from '../access/rule-problem.ts';
 import { pluralize } from '../cost/format.ts';
@@ -14,12 +14,12 @@ const MAX_NAMED = 10;
 /** @returns sentences about the result */
 export async function restoreState(
   context: AdminContext,
-  from: FoundTopic,
+  saved: SavedTopic,
+  from: FoundTopic | undefined,
   to: Topic,
   isDryRun: boolean,
 ): Promise<string[]> {
   const { access, clock, services } = context;
-  const { saved } = from;
   const notes: string[] = [];
   // rules apply by name, so another name would open the records to users who are denied them
   const denials = [...access.rules()]
@@ -28,6 +28,7 @@ export async function restoreState(
     .filter((rule) => ruleProblem(rule) === undefined);
   for (const rule of isDryRun ? [] : denials) await access.addRule({ ...rule, name: to.name });
   if (denials.length > 0) notes.push(`With ${pluralize(denials.length, 'deny rule')} of ${saved.name}.`);
+  if (from === undefined) return notes;
   const rows = await savedRows(from, 'schema/');
   const registry = rows.size > 0 && (await services.get(Schemas).registry());
   const subjects = registry ? await restoreSchemas(registry, rows, { ...saved, internal: false }, isDryRun) : [];
@@ -35,6 +36,7 @@ export async function restoreState(
     notes.push(
       why ? `Not restored: schemas of ${subject}, because ${why}.` : `With the deleted schemas of ${subject}.`,
     );
+  if (to.id === saved.id) return notes;
   const positions = await savedRecords(from, '__groups', (key) => isPositionIn(saved.id, key), clock);
   try {
     const groups = await restorePositions(positions, to, { storage: context.storage(), clock, isDryRun });

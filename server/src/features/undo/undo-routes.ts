@@ -16,22 +16,25 @@ import type { NodeFeature } from '../../node/node-parts.ts';
 import { parseTime } from '../records/reset-target.ts';
 import { NodeSnapshots } from '../snapshots/node-snapshots.ts';
 import { findTopic } from '../topics/topic-routes.ts';
-import type { DeletedTopicJson } from './deleted-topics.ts';
+import type { DeletedTopicsJson } from './deleted-topics.ts';
 import { changeEffects, deletionEffects, keptEffects } from './effects.ts';
 import { erasing } from './erase.ts';
 
 const NAME = { type: 'string', minLength: 1, maxLength: 249 };
 const RESTORE = objectSchema(['topic'], {
-  topic: NAME,
-  as: { ...NAME, description: 'The name of the restored topic; its old one by default' },
-  at: { type: 'string', description: 'Use the newest snapshot up to a time, such as 2030-01-31T08:00Z or "2h ago"' },
+  topic: { ...NAME, description: 'Its name, or the id of a deleted topic that has lost its name' },
+  as: { ...NAME, description: 'Copy it under another name' },
+  at: {
+    type: 'string',
+    description: 'Copy it from the newest snapshot up to a time, such as 2030-01-31T08:00Z or "2h ago"',
+  },
   validateOnly: { type: 'boolean' },
 });
 const EFFECTS = objectSchema([], {
   settings: { ...objectSchema([], topicOverrides({ nullable: true })), description: 'Absent for a deletion' },
   erase: { type: 'boolean' },
 });
-const MAX_DELETED = 100;
+const MAX_DELETED = 1000;
 
 export const feature: NodeFeature = (app, context, parts) => {
   const stopping = new AbortController();
@@ -70,14 +73,19 @@ function restoreRoutes(app: FastifyInstance, { clock }: AdminContext, restores: 
   app.post<{ Body: { topic: string; as?: string; at?: string; validateOnly?: boolean } }>(
     TOPIC_RESTORES,
     documented({
-      summary: 'Starts to restore a topic from a snapshot; it never overwrites a topic',
+      summary: 'Undoes the removals of a topic, or starts to copy it from a snapshot; it never overwrites a topic',
       authorize: (request) => allow(request, 'alter'),
       body: RESTORE,
-      responses: { 200: 'with validateOnly: the plan', 202: 'the running restore', 404: 'error', 409: 'error' },
+      responses: {
+        200: 'with validateOnly: the plan',
+        202: 'the restore; a copy is still running',
+        404: 'error',
+        409: 'error',
+      },
     }),
     async (request, reply) => {
-      const { topic, as = topic, at: text, validateOnly: isDryRun } = request.body;
-      allow(request, 'create', as);
+      const { topic, as, at: text, validateOnly: isDryRun } = request.body;
+      allow(request, 'create', as ?? topic);
       const at = text === undefined ? undefined : parseTime(text, clock.wall());
       if (text !== undefined && at === undefined)
         throw invalidRequest(
@@ -134,13 +142,13 @@ function previewRoutes(app: FastifyInstance, context: AdminContext): void {
   app.get(
     DELETED_TOPICS,
     documented({
-      summary: `The latest ${MAX_DELETED} topics that only snapshots have; reads the list of topics in each snapshot`,
+      summary: `Up to ${MAX_DELETED} topics that a restore can bring back, or give records back; reads the topics of each snapshot`,
       responses: { 200: 'the topics', 400: 'error' },
     }),
-    async (request, reply): Promise<{ topics: DeletedTopicJson[] }> => {
+    async (request, reply): Promise<DeletedTopicsJson> => {
       allow(request, 'alter');
       const { deletedTopics } = await import('./deleted-topics.ts');
-      return { topics: await deletedTopics(context, MAX_DELETED, clientGoneSignal(reply, context.clock)) };
+      return await deletedTopics(context, MAX_DELETED, clientGoneSignal(reply, context.clock));
     },
   );
 }

@@ -8,7 +8,6 @@ import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Request, Status } from '../../../../brokers/rocketmq/src/remoting/codes.ts';
 import { knownRetentions } from '../../../../core/src/chain/backed-up.ts';
-import { dropOldest } from '../../../../core/src/shard/upkeep/retention.ts';
 import { restoringKey } from '../../../../core/src/topics/table.ts';
 import { connectKafka } from '../../../../test/clients/access/kafka-client.ts';
 import { RemotingWire } from '../../../../test/support/remoting-wire.ts';
@@ -85,11 +84,14 @@ test.each(['local', 'journal', 'memory'])(
     expect(await run(node, 'topic delete orders --dry-run')).toContain(
       'could be deleted.\nThis deletes up to 3 records',
     );
-    const [, line] = /can bring them back: robust-server (.*)/.exec(await run(node, 'topic delete orders'));
-    expect((await api(node, 'GET /api/v1/deleted-topics')).body.topics).toMatchObject([{ name: 'orders' }]);
-    expect(await run(node, `${line} --dry-run`)).toMatch(/could be restored from snapshot .*: up to 3 records/);
+    const [, line] = /: robust-server (topic restore .*)/.exec(await run(node, 'topic delete orders'));
+    const [state, source] = engine === 'memory' ? ['snapshot', 'from snapshot'] : ['deleted', 'at its offsets'];
+    expect((await api(node, 'GET /api/v1/deleted-topics')).body.topics).toMatchObject([{ name: 'orders', state }]);
+    await expect
+      .poll(() => run(node, `${line} --dry-run`), POLL)
+      .toMatch(new RegExp(`could be restored ${source}.*: up to 3 records`));
     expect(node.storage.topic('orders')).toBeUndefined();
-    expect(await run(node, line)).toContain('Not restored: records and changes from after the snapshot.');
+    expect((await run(node, line)).includes('Not restored: records and changes from after')).toBe(engine === 'memory');
     expect(await recordsOf(node, 'orders')).toEqual(RECORDS);
     expect((await api(node, 'GET /api/v1/deleted-topics')).body.topics).toEqual([]);
     await node.stop();
@@ -105,7 +107,7 @@ test('a bucket topic is kept, shown in status and cost, and restored; --erase gi
       await node.storage.shard(node.storage.topic('orders'), 0).log.rollNow();
       await new Promise((resolve) => setTimeout(resolve, 6000));
     });
-    const full = vi.spyOn(node.storage.environment.shortage, 'isStoreFull').mockReturnValue(true);
+    const full = vi.spyOn(node.storage.environment.shortage, 'affects').mockReturnValue(true);
     expect(await run(node, 'topic delete orders --dry-run')).toContain('cannot bring back those in an archive');
     full.mockRestore();
     await run(node, 'topic delete orders');
@@ -130,10 +132,11 @@ test('the output of a lowered retention says how to undo it', async () => {
   expect(await run(node, 'topic alter orders --retention 30d --dry-run')).toContain('No stored record goes now.');
   const out = await run(node, 'topic alter orders --retention 30ms --yes');
   await expect.poll(() => recordsOf(node, 'orders'), POLL).toEqual([]);
-  await run(node, `topic alter orders --retention ${/changes from (\w+)/.exec(out)[1]}`);
-  await run(node, /can bring them back: robust-server (.*)/.exec(out)[1]);
+  expect(await run(node, /To undo it within 7d: robust-server (.*)/.exec(out)[1])).toContain(
+    'earlier value of retention.ms',
+  );
   expect(node.storage.topic('orders').settings.retention.ms).toBe(3 * 86_400_000);
-  expect(await recordsOf(node, 'orders-before')).toEqual(RECORDS);
+  expect(await recordsOf(node, 'orders')).toEqual(RECORDS);
 });
 
 test('a topic that is deleted again just after its restore is still in the snapshot', async () => {
@@ -143,7 +146,7 @@ test('a topic that is deleted again just after its restore is still in the snaps
   await append(node, 'orders', ['a']);
   await site.create(node);
   for (const line of ['topic delete orders', 'topic restore orders']) await run(node, line);
-  expect((await command(['topic', 'restore', 'orders'], { node })).error).toContain('is restored already');
+  expect((await command(['topic', 'restore', 'orders'], { node })).error).toContain('has no removal to undo');
   await run(node, /can bring them back: robust-server (.*)/.exec(await run(node, 'topic delete orders'))[1]);
   expect(await recordsOf(node, 'orders')).toEqual(['0 a']);
 });
@@ -181,47 +184,63 @@ test('a deleted topic is listed until a restore has all its records', async () =
   expect((await api(node, 'POST /api/v1/topic-restores', { topic: 'unknown' })).status).toBe(404);
 });
 
-test('with manual snapshots only, the command and the dashboard take the one from before a trim', async () => {
+test('with manual snapshots only, a restore takes the newest, and names it', async () => {
   const site = await Site.open();
   const node = await site.start();
   await run(node, 'topic create orders');
   await append(node, 'orders', ['a', 'b', 'c']);
   await site.create(node, 'full');
+  const at = new Date().toISOString();
   await node.storage.shard(node.storage.topic('orders'), 0).trim(3);
   await site.create(node, 'empty');
   await run(node, 'topic delete orders');
-  const [{ at, records }] = (await api(node, 'GET /api/v1/deleted-topics')).body.topics;
-  expect(records).toBe(3);
-  await run(node, `topic restore orders --at ${at} --as listed`);
-  await run(node, 'topic restore orders');
-  expect([await recordsOf(node, 'listed'), await recordsOf(node, 'orders')]).toEqual([RECORDS, RECORDS]);
+  expect(await run(node, 'topic restore orders')).toMatch(/from snapshot empty of .*: 0 records/);
+  await run(node, `topic restore orders --at ${at} --as before`);
+  expect(await recordsOf(node, 'before')).toEqual(RECORDS);
 });
 
-test('records that memory has evicted are no loss to undo', async () => {
-  const site = await Site.open();
-  const node = await site.start();
-  await run(node, 'topic create orders --engine memory');
-  await append(node, 'orders', ['a', 'b']);
-  const { log } = node.storage.shard(node.storage.topic('orders'), 0);
-  await log.rollNow();
-  await site.create(node, 'early');
-  await append(node, 'orders', ['c']);
-  await dropOldest(log, 'memory');
-  await site.create(node, 'late');
-  expect(await run(node, 'topic restore orders --as copy')).toContain('from snapshot late');
+test('the command lists what can be brought back, and restores several topics', async () => {
+  const { node } = await backedUp();
+  const names = ['deleted', 'trimmed', 'reused'];
+  for (const name of names) await run(node, `topic create ${name}`).then(() => append(node, name, ['a', 'b', 'c']));
+  expect(await run(node, 'topic restore')).toBe('Nothing to restore.\n');
+  await node.storage.shard(node.storage.topic('trimmed'), 0).trim(2);
+  for (const line of ['topic delete deleted', 'topic delete reused', 'topic create reused']) await run(node, line);
+  const lines = (await run(node, 'topic restore')).trim().split('\n');
+  expect(
+    lines
+      .slice(1)
+      .map((line) => line.replace(/ +\S+Z/g, '').split(/ {2,}/))
+      .sort(),
+  ).toEqual([
+    ['deleted', 'deleted', '3', 'topic restore deleted'],
+    ['reused', 'deleted, name reused', '3', 'topic restore reused --as reused-restored'],
+    ['trimmed', 'records removed', '2', 'topic restore trimmed'],
+  ]);
+  const { code, out, error } = await command(['topic', 'restore', 'reused', 'deleted', 'trimmed'], { node });
+  expect([code, out.match(/restored at its offsets/g).length]).toEqual([1, 2]);
+  expect(error).toMatch(/1 of 3 topics were not restored.*--as reused-restored/s);
+  await run(node, 'topic restore reused --as reused-restored');
+  for (const name of ['deleted', 'trimmed', 'reused-restored']) expect(await recordsOf(node, name)).toEqual(RECORDS);
+  expect(await run(node, 'topic restore')).toBe('Nothing to restore.\n');
 });
 
-test('a restore of an empty topic names the last snapshot that has records', async () => {
-  const site = await Site.open();
-  const node = await site.start();
-  await run(node, 'topic create orders --retention 1s');
-  await append(node, 'orders', ['a']);
-  await site.create(node, 'full');
-  await node.storage.shard(node.storage.topic('orders'), 0).trim(1);
-  await site.create(node, 'empty');
-  await run(node, 'topic delete orders');
-  expect(await run(node, 'topic restore orders --dry-run')).toContain('Another snapshot, the last with records');
-});
+test('cost counts the bytes that a copy shares with its original once', () =>
+  withStore(async (store) => {
+    const { node } = await backedUp(inBucket(store), '--engine lake', async (node) => {
+      await node.storage.shard(node.storage.topic('orders'), 0).log.rollNow();
+      await new Promise((resolve) => setTimeout(resolve, 6000));
+    });
+    const total = async () =>
+      (await api(node, 'GET /api/v1/usage')).body.topics
+        .flatMap(({ stored }) => stored)
+        .reduce((sum, { bytes }) => sum + bytes, 0);
+    const before = await total();
+    const { bytes, sharedBytes } = JSON.parse(await run(node, 'topic restore orders --as copy --json'));
+    expect([bytes, sharedBytes, await total()]).toEqual([0, before, before]);
+    await run(node, 'topic delete orders');
+    expect(await total()).toBe(before);
+  }));
 
 test('a copy under another name is denied to those who were denied the original', async () => {
   const { node } = await backedUp([...SETS, 'access.anonymous=admin']);
@@ -277,11 +296,16 @@ test('a deletion says which records no backup has', async () => {
 });
 
 test('Kafka groups get their positions back, and their lag leaves out the gap', async () => {
-  const { node } = await backedUp(SETS, '', async (node) => (await kafkaOf(node)).commit('billing', 'orders', 2));
+  const { node, takenAt } = await backedUp(SETS, '', async (node) =>
+    (await kafkaOf(node)).commit('billing', 'orders', 2),
+  );
+  await append(node, 'orders', ['unsaved']);
   const kafka = await kafkaOf(node);
   await run(node, 'topic delete orders');
-  expect(await run(node, 'topic restore orders')).toContain('With the positions of 1 Kafka group: billing.');
-  await run(node, 'topic restore orders --as copy');
+  expect(await run(node, `topic restore orders --at ${takenAt}`)).toContain(
+    'With the positions of 1 Kafka group: billing.',
+  );
+  await run(node, `topic restore orders --at ${takenAt} --as copy`);
   expect([await kafka.position('billing', 'orders'), await kafka.position('billing', 'copy')]).toEqual([2, 2]);
   await append(node, 'orders', ['d']);
   await run(node, 'topic delete copy');
@@ -498,6 +522,7 @@ test('a restore needs an admin, and is audited', async () => {
 test.each([
   ['nothing', 'no snapshot has the topic nothing'],
   ['orders', '--as orders-restored'],
+  ['orders other --as copy', '--as needs exactly one topic'],
   ['orders --as a/b', 'TOPIC_INVALID'],
   ['orders --as __groups', 'TOPIC_INVALID'],
   ['__groups --as groups', 'brokers keep their state'],
@@ -532,7 +557,7 @@ test('a copy of the backup restores under another instance name', () =>
     expect(await recordsOf(await site.start('new'), 'orders')).toEqual(RECORDS);
   }));
 
-test('a sleeping reader does not hide what a return to the built-in retention has deleted', async () => {
+test('a return to the built-in retention is undone although a sleeping reader is owed only some records', async () => {
   const site = await Site.open(SETS);
   const clock = leapingClock();
   clock.leap(-9 * DAY);
@@ -542,14 +567,15 @@ test('a sleeping reader does not hide what a return to the built-in retention ha
   await append(node, 'orders', ['a', 'b', 'c']);
   const wants = ({ offset }) => (offset === 0 ? 'device' : undefined);
   const claim = { topicId: node.storage.topic('orders').id, shard: 0, reader: 'device', from: 0, wants };
-  servicesOf(node.storage).readers.register('test', { claims: async () => [claim] });
+  const claims = vi.fn(async () => [claim]);
+  servicesOf(node.storage).readers.register('test', { claims });
   clock.leap(9 * DAY);
   await nextSnapshot(node);
   await node.storage.alterTopic('orders', { retention: { ms: null } });
-  await expect.poll(() => recordsOf(node, 'orders'), POLL).toEqual(['0 a']);
-  const { takenAt } = await nextSnapshot(node);
-  await run(node, `topic restore orders --at ${takenAt} --as newest`);
-  expect(await recordsOf(node, 'newest')).toEqual(['0 a']);
-  await run(node, 'topic restore orders --as back');
-  expect(await recordsOf(node, 'back')).toEqual(RECORDS);
+  await expect.poll(() => claims.mock.calls.length, POLL).toBeGreaterThan(2);
+  await run(node, 'topic restore orders');
+  expect([await recordsOf(node, 'orders'), node.storage.topic('orders').settings.retention.ms]).toEqual([
+    RECORDS,
+    30 * DAY,
+  ]);
 });

@@ -1,0 +1,65 @@
+/**
+ * With scheduled backups, records that a shard loses early stay in its chain, below the log start. An undo then only
+ * lowers the log start. The head row lists the removals that can be undone (docs/decisions/113-topic-restore.md).
+ */
+import type { TopicSettings } from '../topic.ts';
+
+/** The settings by which a shard's oldest records expire. */
+export type Expiry = Pick<TopicSettings, 'retention' | 'cleanup'>;
+
+/** A deletion of the topic, a trim or a lowered retention. The records from `from` on are still stored. */
+export interface Removal {
+  readonly from: number;
+  /** Wall time. */
+  readonly at: number;
+  /** What applied before. Records that it would have deleted by now are given up. */
+  readonly expiry: Expiry;
+  /** For a deletion: where the shard ended. Nothing is given up for its age until a later record has expired too. */
+  readonly end?: number;
+}
+
+interface Head {
+  readonly logStart: number;
+  readonly removals?: readonly Removal[] | undefined;
+}
+
+/** Removals within this share of the keep time are one, which limits their number. */
+const STEPS_PER_KEEP = 32;
+
+/** The offset to which an undo lowers the log start. Nothing from here on is erased. */
+export function keptFrom({ logStart, removals = [] }: Head): number {
+  return Math.min(logStart, ...removals.map(({ from }) => from));
+}
+
+export function withRemoval(earlier: readonly Removal[] = [], added: Removal, keepMs: number): Removal[] {
+  const stepOf = ({ at }: Removal): number => Math.floor((at * STEPS_PER_KEEP) / keepMs);
+  const last = earlier.at(-1);
+  if (last === undefined || stepOf(last) !== stepOf(added)) return [...earlier, added];
+  return [...earlier.slice(0, -1), { ...last, ...added, from: last.from, expiry: widest(last.expiry, added.expiry) }];
+}
+
+export function expiryOf({ retention, cleanup }: Expiry): Expiry {
+  return { retention: { ms: retention.ms, bytes: retention.bytes }, cleanup };
+}
+
+export function limitsOf({ retention, cleanup }: Expiry): Expiry['retention'] {
+  return cleanup === 'compact' ? { ms: -1, bytes: -1 } : retention;
+}
+
+/** Whether `after` deletes old records that `before` keeps. */
+export function expiresSooner(before: Expiry, after: Expiry): boolean {
+  const [was, now] = [limitsOf(before), limitsOf(after)];
+  return higher(was.ms, now.ms) !== now.ms || higher(was.bytes, now.bytes) !== now.bytes;
+}
+
+/** Keeps the old records that either keeps. */
+export function widest(one: Expiry, other: Expiry): Expiry {
+  if (!expiresSooner(other, one)) return one;
+  if (!expiresSooner(one, other)) return other;
+  const [a, b] = [one.retention, other.retention];
+  return { cleanup: other.cleanup, retention: { ms: higher(a.ms, b.ms), bytes: higher(a.bytes, b.bytes) } };
+}
+
+function higher(limit: number, other: number): number {
+  return limit < 0 || other < 0 ? -1 : Math.max(limit, other);
+}

@@ -1,0 +1,29 @@
+import { isStillKept, type Keep, readKeep } from '../chain/backed-up.ts';
+import { FIRST_FORMAT } from '../membership/format.ts';
+import { deletionTime } from '../runtime/deletion-clock.ts';
+import type { StorageOptions } from './options.ts';
+
+/** Says whether a removal can be undone. That lasts for as long as a scheduled backup from before it is kept. */
+export class KeepTime {
+  readonly #options: Pick<StorageOptions, 'meta' | 'clock' | 'format'>;
+  #keep: Keep | undefined;
+  #isKnown = false;
+
+  constructor(options: Pick<StorageOptions, 'meta' | 'clock' | 'format'>) {
+    this.#options = options;
+  }
+
+  /** Reads Meta. @returns how long a removal that happens now is kept; 0 if it is not */
+  async refresh(): Promise<number> {
+    const { meta, clock, format } = this.#options;
+    // nodes of the first format would serve a deleted topic, and erase what is below a log start
+    this.#keep = format?.() === FIRST_FORMAT ? undefined : await readKeep(meta);
+    this.#isKnown = true;
+    return this.keeps(clock.wall()) ? (this.#keep?.keepMs ?? 0) : 0;
+  }
+
+  /** For a removal at this wall time, as of the last refresh. */
+  keeps(at: number): boolean {
+    return !this.#isKnown || isStillKept(this.#keep, at, deletionTime(this.#options.clock));
+  }
+}

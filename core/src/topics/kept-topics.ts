@@ -1,0 +1,66 @@
+/**
+ * With scheduled backups, a deleted topic keeps its row, its id and its shards, and only brokers no longer see it. Its
+ * readers keep their state too, so an undo is one commit (docs/decisions/113-topic-restore.md).
+ *
+ *     deleted -> undone
+ *             -> created again by a client: the shards continue at their ends -> undone
+ *             -> created anew, too old, or erased: it moves to `deleting/`
+ */
+import { NO_MQTT_NAME } from '../archive/archived-annotations.ts';
+import { type Expiry, expiresSooner, expiryOf, widest } from '../chain/removals.ts';
+import { getTopicHold } from '../settings/hold.ts';
+import type { TopicPolicy } from '../settings/policy.ts';
+import { alteredOverrides } from '../settings/retention-origin.ts';
+import { mergeOverrides } from '../settings/settings.ts';
+import type { TopicOverrides } from '../topic.ts';
+import { type TopicRow, topicOf } from './table.ts';
+
+export function deletedRow(row: TopicRow, deletedAt: number): TopicRow {
+  return { ...row, undo: { turn: 0, ...row.undo, deletedAt } };
+}
+
+/** It has the settings of a new topic. @param isKept whether a removal at this time can still be undone */
+export function recreatedRow(deleted: TopicRow, created: TopicRow, isKept: (at: number) => boolean): TopicRow {
+  const { turn = 0, deletedAt = 0, recreated: earlier } = deleted.undo ?? {};
+  // the settings that somebody chose, and not those that the first re-creation has left
+  const overrides = earlier && isKept(earlier.deletedAt) ? earlier.overrides : deleted.overrides;
+  const shards = Math.max(deleted.shards, created.shards);
+  return { ...created, id: deleted.id, shards, undo: { turn: turn + 1, recreated: { deletedAt, overrides } } };
+}
+
+/**
+ * The row after an undo. Its retention is raised as far as needed to keep what comes back.
+ * @param expiries those that applied before the removals
+ */
+export function undoneRow(
+  row: TopicRow,
+  expiries: readonly Expiry[],
+  policy: TopicPolicy,
+  isKept: (at: number) => boolean,
+): TopicRow {
+  const { turn = 0, recreated } = row.undo ?? {};
+  const own = recreated && isKept(recreated.deletedAt) ? beforeDeletion(recreated.overrides, row) : row.overrides;
+  const expiryWith = (changes: TopicOverrides): Expiry =>
+    expiryOf(topicOf({ ...row, overrides: mergeOverrides(own, changes) }, policy).settings);
+  const wanted = expiries.reduce(widest, expiryWith({}));
+  const undone = { ...row, overrides: own, undo: { turn: turn + 1 } };
+  if (!expiresSooner(wanted, expiryWith({}))) return undone;
+  const inherited = expiryWith({ retention: { ms: null, bytes: null }, cleanup: null });
+  const overrideOf = <T>(read: (expiry: Expiry) => T): T | null | undefined =>
+    read(wanted) === read(expiryWith({})) ? undefined : read(wanted) === read(inherited) ? null : read(wanted);
+  const [ms, bytes] = [overrideOf((one) => one.retention.ms), overrideOf((one) => one.retention.bytes)];
+  // compaction deletes records itself, so it is only put back in place of the retention
+  const cleanup = wanted.cleanup === 'compact' ? overrideOf((one) => one.cleanup) : undefined;
+  const retention = { ...(ms !== undefined && { ms }), ...(bytes !== undefined && { bytes }) };
+  return { ...undone, overrides: alteredOverrides(own, { retention, ...(cleanup !== undefined && { cleanup }) }) };
+}
+
+/** A queue that has claimed the topic since keeps it. */
+function beforeDeletion(before: TopicOverrides, { overrides: { annotations = {} } }: TopicRow): TopicOverrides {
+  const added = Object.fromEntries(Object.entries(annotations).filter(([key]) => !(key in NO_MQTT_NAME)));
+  const isClaimed = getTopicHold({ annotations: added as Record<string, string> }) !== undefined; // stored, so no null
+  return {
+    ...before,
+    annotations: isClaimed ? { ...before.annotations, ...added } : { ...added, ...before.annotations },
+  };
+}
