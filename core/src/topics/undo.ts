@@ -41,6 +41,24 @@ export class Undo {
     this.#table = table;
   }
 
+  /** Whether a removal that happens now can be undone. Reads Meta. */
+  async isOn(): Promise<boolean> {
+    return (await this.#environment.keepTime.refresh()) > 0;
+  }
+
+  /** `kept` while a deletion under this name can be undone in place. Otherwise the topic that Meta has now, if any. */
+  async afterDeletion(name: string): Promise<Topic | 'kept' | undefined> {
+    const { meta, keepTime } = this.#environment;
+    const isKept = ({ undo }: Partial<TopicRow> = {}): boolean =>
+      [undo?.deletedAt, undo?.recreated?.deletedAt].some((at) => at !== undefined && this.#isKept(at));
+    if (isKept(this.#table.stored.get(name)?.row)) return 'kept';
+    await keepTime.refresh();
+    const found = await meta.get(topicKey(name));
+    const row = found && topicCodec.decode(found.value, found.key);
+    if (isKept(row)) return 'kept';
+    return row === undefined || row.undo?.deletedAt !== undefined ? undefined : topicOf(row, this.#table.policy);
+  }
+
   /** Newest first. @param wanted a name or an id */
   async list(wanted?: string): Promise<Kept[]> {
     const { meta } = this.#environment;
