@@ -99,9 +99,10 @@ export interface Shard {
   /**
    * Deletes the records below `before`. They become unreadable immediately; storage is freed in whole segments.
    * Readers trim what they have finished, so this ignores `settings.protected`. Check that for a client's request.
+   * @param isRequested a client asks for it, so an undo can bring back even the messages of a queue
    * @returns the new log start.
    */
-  trim(before: number): Promise<number>;
+  trim(before: number, isRequested?: boolean): Promise<number>;
   segments(): Promise<readonly SegmentInfo[]>;
   /**
    * Gives up lost or damaged data. Call it only on an operator's explicit request.

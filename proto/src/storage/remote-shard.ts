@@ -93,8 +93,13 @@ export class RemoteShard implements Shard {
     return (await this.#query('endOffsetForEpoch', epoch)) as { epoch: number; end: number };
   }
 
-  async trim(before: number): Promise<number> {
-    return (await this.#query('trim', before)) as number;
+  async trim(before: number, isRequested = false): Promise<number> {
+    const { json } = await this.#call(
+      QUERY,
+      encodeNodeMessage({ ...this.name, what: 'trim', with: before, isRequested }),
+      {},
+    );
+    return json.answer as number;
   }
 
   async segments(): Promise<readonly SegmentInfo[]> {

@@ -38,7 +38,7 @@ export function serveStorage(links: Pick<NodeLinks, 'serve'>, storage: Storage):
   links.serve(QUERY, async (request) => {
     const { json } = decodeMessage(request);
     const shard = await shardIn(json);
-    return encodeNodeMessage({ answer: await handleQuery(shard, textIn(json, 'what'), json.with) });
+    return encodeNodeMessage({ answer: await handleQuery(shard, json) });
   });
 
   links.serve(WAIT, async (request, _from, { signal }) => {
@@ -69,7 +69,8 @@ async function read(storage: Storage, shard: Shard, json: Json, { signal, room }
 }
 
 /** Handles the shard calls whose request and response are both small. */
-function handleQuery(shard: Shard, what: string, argument: unknown): Promise<unknown> | undefined {
+function handleQuery(shard: Shard, json: Json): Promise<unknown> | undefined {
+  const [what, argument] = [textIn(json, 'what'), json.with as unknown];
   switch (what) {
     case 'offsets':
       return shard.offsets();
@@ -84,7 +85,7 @@ function handleQuery(shard: Shard, what: string, argument: unknown): Promise<unk
     case 'acceptLosses':
       return shard.acceptLosses();
     case 'trim':
-      return shard.trim(Number(argument));
+      return shard.trim(Number(argument), json.isRequested === true);
     case 'endTransaction':
       return shard.endTransaction(argument as TransactionEnd); // core validates it
     default:

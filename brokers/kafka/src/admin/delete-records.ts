@@ -48,7 +48,7 @@ async function trim(
   if (offset < HIGH_WATERMARK) return failure('OFFSET_OUT_OF_RANGE', `${offset} is not a valid offset`);
   try {
     refuseIfProtected(topic, 'its records cannot be deleted');
-    const lowWatermark = await shard.trim(offset === HIGH_WATERMARK ? (await shard.offsets()).committed : offset);
+    const lowWatermark = await shard.trim(offset === HIGH_WATERMARK ? (await shard.offsets()).committed : offset, true);
     reportChange(context, 'delete', { type: 'topic', name: topic.name }, 'DeleteRecords', {
       partition: index,
       lowWatermark,

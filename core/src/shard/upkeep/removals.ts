@@ -18,9 +18,10 @@ export function canUndo({ engines }: Pick<ShardEnvironment, 'engines'>, topic: T
 }
 
 /** Call it before a trim. What a topic's only reader has finished is not kept. @returns the change of the head */
-export async function keepTrimmed(log: LogView): Promise<() => Partial<HeadRow>> {
+export async function keepTrimmed(log: LogView, isRequested: boolean): Promise<() => Partial<HeadRow>> {
   const { environment, topic } = log;
-  const isKept = canUndo(environment, topic) && !isHeldByQueue(topic) && !isPurgedByStreams(topic.name);
+  const isKept =
+    canUndo(environment, topic) && (isRequested || !isHeldByQueue(topic)) && !isPurgedByStreams(topic.name);
   const keepMs = isKept ? await environment.keepTime.refresh() : 0;
   return () => added(log, { expiry: expiryOf(topic.settings) }, keepMs);
 }

@@ -21,7 +21,7 @@ const MAX_ROWS = 100;
 export const ROUTINE: Readonly<Record<'count' | 'pauseMs', number>> = { count: 3, pauseMs: 6 * 3_600_000 };
 
 /** Advances the log start to `before`, never backwards. Whole segments below it are deleted after the grace period. */
-export async function trimTo(log: LogView, before: number): Promise<number> {
+export async function trimTo(log: LogView, before: number, isRequested = false): Promise<number> {
   if (!Number.isSafeInteger(before) || before < 0)
     throw new StorageError('INVALID_ARGUMENT', `${before} is not a valid offset`, { where: log.where });
   if (before > log.committed)
@@ -36,7 +36,7 @@ export async function trimTo(log: LogView, before: number): Promise<number> {
   const [last, earlier] = [Math.floor(log.environment.clock.wall()), log.store.head.trims];
   const count = earlier && last - earlier.last < ROUTINE.pauseMs ? earlier.count + 1 : 1;
   const trims = { last, count, unusual: earlier && count > ROUTINE.count ? earlier.unusual : last };
-  const kept = await keepTrimmed(log);
+  const kept = await keepTrimmed(log, isRequested);
   const head = () => ({
     ...(!log.topic.internal && !log.origin.isCopy && !isHeldByQueue(log.topic) && { trims }),
     ...kept(),
