@@ -9,11 +9,13 @@ export { DispatchedQueue, type Forwarded } from '../queue/dispatched.ts';
 export type { DeadReason } from '../queue/entries.ts';
 export { hasLetterWithRecordOf, isLetterWithRecordOf, letterTopicsAmong } from '../queue/letter-copies.ts';
 export { letterTopicOf, ROCKETMQ_DEAD_LETTER_PREFIX, sourceIdOfLetterTopic } from '../queue/letter-topic.ts';
+export { type OffsetRange, OffsetRanges } from '../queue/offset-ranges.ts';
 export { firstRecords, mergeByAge, peekShards } from '../queue/peek.ts';
 export { backlogsAt } from '../queue/position-backlogs.ts';
 export { Queues, unknownQueue } from '../queue/queues.ts';
 export type { Received } from '../queue/receive.ts';
 export { readRecord as readQueueRecord } from '../queue/records.ts';
+export { restoredProgressOf } from '../queue/saved-queues.ts';
 export {
   checkQueueChanges,
   DEFAULT_MAX_DELIVERIES,
@@ -23,6 +25,7 @@ export {
   type QueueChanges,
   type QueueSettings,
 } from '../queue/settings.ts';
+export { isKeptIn, MAX_SKIPPED_RANGES } from '../queue/skipped.ts';
 export { newQueueCounters, type QueueCounters } from '../queue/totals.ts';
 export {
   type Advance as QueueAdvance,

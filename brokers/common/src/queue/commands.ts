@@ -5,6 +5,7 @@
 import type { QueueTotals, RecordToWrite, RobustError } from '@robustmq/core';
 import type { Reply } from '../state/reply.ts';
 import type { LetterPlace, Retried } from './entries.ts';
+import type { OffsetRange } from './offset-ranges.ts';
 import type { Member } from './queue-state.ts';
 import type { DispatcherEpoch, Source } from './records.ts';
 import type { QueueChanges, QueueSettings } from './settings.ts';
@@ -38,6 +39,8 @@ interface Commands {
       readonly offset: number;
       readonly readFrom: LetterPlace | undefined;
       readonly letter: DeadLetterRecord | undefined;
+      /** Its record is removed, and an undo would bring it back. */
+      readonly isKept?: boolean;
     },
     boolean | RobustError,
   ];
@@ -62,7 +65,7 @@ interface Commands {
   /** Keeps a member alive, and returns its topics. If `topics` is null, the member keeps its previous ones. */
   heartbeat: [{ readonly member: Omit<Member, 'topics'>; readonly topics: Member['topics'] | null }, HeartbeatResult];
   leave: [{ readonly member: string }, null];
-  describe: [object, QueueDetails | null];
+  describe: [object, StoredDetails | null];
   /**
    * Lists the queues of a shard. With `needing`, lists those of every kind that need records of these shards. With
    * `retriesWith`, lists those with unfinished retries that read that topic or have their letter in it.
@@ -81,7 +84,10 @@ interface Commands {
    */
   figures: [{ readonly ofDispatchers?: boolean }, Iterable<QueueFigures | undefined>];
   /** Finishes the ready messages below `end`. Returns the number of entries removed, and the previous `next`. */
-  purge: [Source & { readonly end: number }, { readonly removed: number; readonly next: number } | null];
+  purge: [
+    Source & { readonly end: number; readonly logStart?: number },
+    { readonly removed: number; readonly next: number } | null,
+  ];
   reset: [Source & { readonly offset: number }, 'done' | 'active' | 'unknown'];
   /** Deletes the queue's state for one topic, or the whole queue. `more`: repeat the command. */
   delete: [{ readonly topicId?: string | undefined }, 'done' | 'more' | 'active' | 'unknown'];
@@ -153,6 +159,7 @@ export interface Resumed {
   /** The offsets of those whose headers have changed, in ascending order. */
   readonly modified?: readonly number[];
   readonly backlog?: Advance['backlog'];
+  readonly skipped?: readonly OffsetRange[];
 }
 
 export interface TakeRequest extends Source {
@@ -182,6 +189,8 @@ export interface HandleRequest extends Source {
   readonly letter: DeadLetterRecord | undefined;
   /** Marks below this offset are discarded. */
   readonly logStart: number;
+  /** Marks all these letters of the offset's page, as a bitmap in hexadecimal. */
+  readonly marks?: string;
 }
 
 export interface RetryRequest extends Source {
@@ -220,6 +229,8 @@ export interface QueueNeed extends Source {
   readonly from: number;
   /** If set, no other record is needed. */
   readonly offsets?: readonly number[];
+  /** Of a backlog: offsets that it needs too, as far as they are in the log. */
+  readonly skipped?: readonly OffsetRange[];
 }
 
 export interface QueueFigures {
@@ -237,6 +248,7 @@ export interface QueueFigures {
     readonly waiting: Resumed['unfinished'];
     /** The other unfinished messages below `next`. */
     readonly held: number;
+    readonly skipped?: readonly OffsetRange[];
   })[];
 }
 
@@ -247,6 +259,13 @@ export interface QueueDetails {
   readonly own: Partial<QueueSettings>;
   readonly members: readonly Member[];
   readonly positions: readonly QueuePosition[];
+}
+
+/** As the machine reports them, which does not know whether skipped offsets are in the log again. */
+export interface StoredDetails extends QueueDetails {
+  readonly positions: readonly (QueuePosition & { readonly skipped?: readonly OffsetRange[] })[];
+  /** The consumers that send no heartbeats. */
+  readonly pollers?: number;
 }
 
 export interface QueuePosition extends Source {

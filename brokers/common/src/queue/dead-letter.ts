@@ -50,6 +50,12 @@ export function toDeadLetter(record: StoredRecord, history: History, now: number
   return { timestamp: now, key: record.key, value: record.value, headers: [...originalHeaders, ...historyHeaders] };
 }
 
+/** The same dead letter, of a copy of its topic. */
+export function withSourceName({ timestamp, key, value, headers }: StoredRecord, topic: string): RecordToWrite {
+  const renamed = header(`${HISTORY_PREFIX}topic`, topic);
+  return { timestamp, key, value, headers: headers.map((one) => (one.key === renamed.key ? renamed : one)) };
+}
+
 /** Undefined for a record that is not a dead letter. */
 export function historyOf({ headers }: StoredRecord): (History & { readonly retries: number }) | undefined {
   const text = (name: string): string | undefined => {

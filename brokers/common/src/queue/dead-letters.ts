@@ -30,10 +30,12 @@ import { checkDeadLetterAuthor } from './dead-letter-author.ts';
 import { deadLetterTargetOf } from './dead-letter-target.ts';
 import type { Retried } from './entries.ts';
 import { letterTopicOf, noteLetters } from './letter-topic.ts';
+import type { OffsetRange } from './offset-ranges.ts';
 import { hasOtherReader } from './other-readers.ts';
 import { sourceOf } from './receive.ts';
 import { HANDLED_PAGE } from './records.ts';
-import { readOriginal, readRetried } from './retried.ts';
+import { keptAmong, readOriginal, readRetried } from './retried.ts';
+import { isKeptIn } from './skipped.ts';
 
 const READ_BYTES = 262_144;
 /** Shards for which the start of the pending dead letters is remembered. */
@@ -76,8 +78,8 @@ export class DeadLetters {
    * write.
    */
   readonly #writing = new Map<string, PendingDeadLetters | undefined>();
-  /** By shard, an offset below which no dead letter is pending, so that a listing does not read those records again. */
-  readonly #pendingFrom = new Map<string, number>();
+  /** By shard, a range in which no dead letter is pending, so that a listing does not read those records again. */
+  readonly #nonePending = new Map<string, OffsetRange>();
 
   constructor(options: DeadLettersOptions) {
     this.#options = options;
@@ -115,8 +117,8 @@ export class DeadLetters {
     const { logStart, lastStable } = await shard.offsets();
     const pace = new Pace(clock);
     const key = `${shard.topic.id}/${shard.index}`;
-    const remembered = this.#pendingFrom.get(key) ?? 0;
-    const first = Math.max(logStart, remembered <= lastStable ? remembered : 0);
+    const [start, end] = this.#nonePending.get(key) ?? [0, 0];
+    const first = Math.max(logStart, start <= logStart && end <= lastStable ? end : 0);
     let isBeforePending = from <= first;
     for (let at = Math.max(from, first); at < lastStable;) {
       const read = await shard.read(at, { maxBytes: READ_BYTES, isolation: 'stable' });
@@ -124,27 +126,27 @@ export class DeadLetters {
       for (const record of await reader.take(pace)) {
         const history = record.offset >= lastStable || isHandled(record.offset) ? undefined : historyOf(record);
         if (history === undefined) continue;
-        if (isBeforePending) this.#remember(key, record.offset);
+        if (isBeforePending) this.#remember(key, [logStart, record.offset]);
         isBeforePending = false;
         yield { shard, record, history };
       }
       at = reader.next ?? Math.max(read.next, at + 1);
-      if (isBeforePending) this.#remember(key, Math.min(at, lastStable));
+      if (isBeforePending) this.#remember(key, [logStart, Math.min(at, lastStable)]);
     }
   }
 
   /** Tells which of a shard's dead letters were retried or dropped by now. */
   async handledIn(shard: Shard): Promise<(offset: number) => boolean> {
     const { ask, storage } = this.#options;
-    const pages = storage.topic('__queues') && (await ask(handledMarksId(shard), 'handled', sourceOf(shard)));
+    const pages = storage.topic('__queues') && (await ask(handledMarksId(shard.topic), 'handled', sourceOf(shard)));
     const marks = new Map(pages?.map(([page, hex]) => [page, BigInt(`0x${hex}`)]));
     return (offset) =>
       (((marks.get(Math.floor(offset / HANDLED_PAGE)) ?? 0n) >> BigInt(offset % HANDLED_PAGE)) & 1n) === 1n;
   }
 
-  #remember(key: string, pendingFrom: number): void {
-    if (!this.#pendingFrom.has(key) && this.#pendingFrom.size >= MAX_REMEMBERED_SHARDS) this.#pendingFrom.clear();
-    this.#pendingFrom.set(key, pendingFrom);
+  #remember(key: string, nonePending: OffsetRange): void {
+    if (!this.#nonePending.has(key) && this.#nonePending.size >= MAX_REMEMBERED_SHARDS) this.#nonePending.clear();
+    this.#nonePending.set(key, nonePending);
   }
 
   /** Drops a dead letter. @returns false if it was already retried or dropped */
@@ -200,7 +202,7 @@ export class DeadLetters {
       offset: history.offset,
       key: key === null ? undefined : murmur2(key),
       letter: { ...sourceOf(shard), offset: record.offset, ...(history.omitted && { isOmitted: true as const }) },
-      logStart: (await shard.offsets()).logStart,
+      logStart: await firstKept(shard),
     };
     return await retryUntil(clock, clock.monotonic() + ROOM_TIMEOUT_MS, async () => {
       const answer = await ask(idOf('queue', history.consumer), 'retry', request);
@@ -216,8 +218,8 @@ export class DeadLetters {
     { shard, record: { offset } }: DeadLetter,
     letter: DeadLetterRecord | undefined,
   ): Promise<boolean> {
-    const { logStart } = await shard.offsets();
-    const answer = await this.#options.ask(handledMarksId(shard), 'handle', {
+    const logStart = await firstKept(shard);
+    const answer = await this.#options.ask(handledMarksId(shard.topic), 'handle', {
       ...sourceOf(shard),
       offset,
       letter,
@@ -238,7 +240,8 @@ export class DeadLetters {
     const { ask, storage, authorizer } = this.#options;
     const topic = storage.topicById(topicId);
     // a node's metadata may not list a new topic yet
-    if (topic === undefined && !(await storage.isDeleted(topicId))) return;
+    if (topic === undefined && (storage.keptTopic(topicId) !== undefined || !(await storage.isDeleted(topicId))))
+      return;
     const name =
       topic && (own === undefined || own === topic.name ? deadLetterTargetOf(storage, topic, authorizer) : own);
     if (topic !== undefined && name !== undefined && name !== own && authorizer !== undefined) {
@@ -255,10 +258,10 @@ export class DeadLetters {
       );
     const { kind, name: consumer } = partsOf(queue);
     const left = new Map(messages.map((message) => [message.offset, message]));
-    const end = async (offset: number, letter?: DeadLetterRecord): Promise<void> => {
+    const end = async (offset: number, letter?: DeadLetterRecord, isKept = false): Promise<void> => {
       const readFrom = left.get(offset)?.letter;
       left.delete(offset);
-      const answer = await ask(queue, 'bury', { topicId, shard: index, offset, readFrom, letter });
+      const answer = await ask(queue, 'bury', { topicId, shard: index, offset, readFrom, letter, isKept });
       if (answer instanceof RobustError) throw answer;
       if (answer) this.#counters[letter === undefined ? 'dropped' : 'written'].value++;
     };
@@ -274,7 +277,9 @@ export class DeadLetters {
         });
         await Promise.all(written);
       }
-    await Promise.all([...left.keys()].map((offset) => end(offset)));
+    const mayKeep = topic !== undefined && target !== undefined && kind === 'queue' && left.size > 0;
+    const kept = mayKeep ? await keptOffsets(storage, storage.shard(topic, index), [...left.values()]) : undefined;
+    await Promise.all([...left.keys()].map((offset) => end(offset, undefined, kept?.has(offset))));
   }
 
   #reportFailure(queue: string, err: unknown): void {
@@ -341,8 +346,29 @@ async function* recordsOf(
 ): AsyncGenerator<readonly StoredRecord[]> {
   const inLog = messages.flatMap(({ offset, letter }) => (letter === undefined ? [offset] : []));
   yield* recordsAt(shard, inLog, { clock: options.clock, gone() {} });
-  const retried = messages.flatMap(({ offset, letter }): Retried[] => (letter ? [{ offset, letter }] : []));
-  for await (const [, record] of readRetried(options, shard, retried)) if (record !== undefined) yield [record];
+  for await (const [, record] of readRetried(options, shard, retriedAmong(messages)))
+    if (record !== undefined) yield [record];
+}
+
+/** The messages that an undo would bring back. Their queue then delivers them again. */
+async function keptOffsets(
+  storage: StorageAdapter,
+  shard: Shard,
+  messages: PendingDeadLetters['messages'],
+): Promise<Set<number>> {
+  const [kept, offsets] = [await keptAmong(storage, shard, retriedAmong(messages)), await shard.offsets()];
+  for (const { offset } of messages) if (isKeptIn(offsets, offset)) kept.add(offset);
+  return kept;
+}
+
+function retriedAmong(messages: PendingDeadLetters['messages']): Retried[] {
+  return messages.flatMap(({ offset, letter }) => (letter ? [{ offset, letter }] : []));
+}
+
+/** The marks of letters from this offset on are needed, at least after an undo. */
+async function firstKept(shard: Shard): Promise<number> {
+  const { logStart, keptFrom = logStart } = await shard.offsets();
+  return keptFrom;
 }
 
 function requireWritable(topic: Topic): Topic {
@@ -351,6 +377,6 @@ function requireWritable(topic: Topic): Topic {
 }
 
 /** The queue id under which the machine records which of a topic's dead letters were retried or dropped. */
-function handledMarksId({ topic }: Shard): string {
-  return `marks:${topic.id}`;
+export function handledMarksId({ id }: Topic): string {
+  return `marks:${id}`;
 }

@@ -1,7 +1,8 @@
 import { RobustError, type Shard, type Topic } from '@robustmq/core';
 import type { Publish } from '../state/machine.ts';
-import { type Ask, idOf, type Resumed } from './commands.ts';
+import type { Ask, Resumed } from './commands.ts';
 import { PAGE } from './entries.ts';
+import { OffsetRanges } from './offset-ranges.ts';
 import { MAX_HEADERS_LENGTH } from './progress.ts';
 import { sourceOf } from './receive.ts';
 import type { DispatcherEpoch } from './records.ts';
@@ -30,9 +31,9 @@ export class DispatchedQueue {
   readonly #ask: Ask;
   readonly #id: string;
 
-  constructor(ask: Ask, name: string) {
+  constructor(ask: Ask, id: string) {
     this.#ask = ask;
-    this.#id = idOf('amqp', name);
+    this.#id = id;
   }
 
   /**
@@ -76,7 +77,7 @@ export class DispatchedQueue {
   }
 
   /** Stores the dispatcher's progress. @returns the ack floor, or null if the queue was deleted */
-  async advance(shard: Shard, advance: Advance): Promise<number | null> {
+  async advance(shard: Pick<Shard, 'topic' | 'index'>, advance: Advance): Promise<number | null> {
     const { from, next, changes, held = [], headers = [], backlog } = advance;
     const heldAt = new Map(held.map((entry) => [entry[0], [entry]]));
     const headersAt = new Map(headers.map((entry) => [entry[0], entry]));
@@ -84,16 +85,20 @@ export class DispatchedQueue {
     const pieces = splitByPages(sorted, ([offset]) => offset, MAX_ADVANCE_PAGES).flatMap((piece) =>
       splitByHeaders(piece, headersAt),
     );
+    const [skipped, takenUp] = [new OffsetRanges(advance.skipped), new OffsetRanges(advance.takenUp)];
     let floor: number | null = null;
     let reported = from;
     for (const [at, piece] of pieces.entries()) {
       // never advance past a message whose change is sent in a later command
-      const reached = Math.min(next, pieces[at + 1]?.[0]?.[0] ?? next);
+      const [start, end] = [at === 0 ? 0 : piece[0]?.[0], pieces[at + 1]?.[0]?.[0]];
+      const reached = Math.min(next, end ?? next);
       floor = await this.#ask(this.#id, 'advance', {
         ...sourceOf(shard),
         from: reported,
         next: reached,
         changes: piece,
+        ...(!skipped.isEmpty && { skipped: skipped.within(start, end) }),
+        ...(!takenUp.isEmpty && { takenUp: takenUp.within(start, end) }),
         ...(backlog && reached === next && { backlog }),
         ...(held.length > 0 && { held: piece.flatMap(([offset]) => heldAt.get(offset) ?? []) }),
         ...(headers.length > 0 && {

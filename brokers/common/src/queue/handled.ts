@@ -31,9 +31,14 @@ export function isHandled(state: QueueState, letter: LetterPlace): boolean {
 }
 
 /** Also discards a page of marks below `logStart`. */
-export function markRecords(state: QueueState, letter: LetterPlace, logStart: number): StateRecord[] {
+export function markRecords(
+  state: QueueState,
+  letter: LetterPlace,
+  logStart: number,
+  marks: bigint = bitOf(letter),
+): StateRecord[] {
   const pages = pagesOf(state, letter);
-  const records = [handledRecord(letter, pageOf(letter), (pages.get(pageOf(letter)) ?? 0n) | bitOf(letter))];
+  const records = [handledRecord(letter, pageOf(letter), (pages.get(pageOf(letter)) ?? 0n) | marks)];
   const trimmed = [...pages.keys()].find((page) => (page + 1) * HANDLED_PAGE <= logStart);
   return trimmed === undefined ? records : [...records, handledRecord(letter, trimmed, 0n)];
 }

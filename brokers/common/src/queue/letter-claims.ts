@@ -13,8 +13,9 @@ import { settledOffsets } from './unfinished-letters.ts';
 
 const MAX_OMITTED = 100_000;
 
-/** The letters without content that were pending in a shard when it was read up to `to`, by offset. */
+/** The letters without content that were pending in a shard when it was read from `from` to `to`, by offset. */
 interface Omitted {
+  from: number;
   to: number;
   readonly letters: Map<number, History>;
 }
@@ -103,7 +104,9 @@ export class LetterClaims implements ReaderKind {
     const ofTopic = this.#omitted.get(shard.topic.id) ?? [];
     this.#omitted.set(shard.topic.id, ofTopic);
     const earlier = ofTopic[shard.index];
-    const known = earlier !== undefined && earlier.to <= lastStable ? earlier : { to: 0, letters: new Map() };
+    const isValid = earlier !== undefined && earlier.from <= logStart && earlier.to <= lastStable;
+    const known = isValid ? earlier : { from: 0, to: 0, letters: new Map() };
+    known.from = logStart;
     ofTopic[shard.index] = known;
     if (known.letters.size > 0) {
       const isHandled = await this.#deadLetters.handledIn(shard);

@@ -23,7 +23,7 @@ export interface Named {
  * ordinary one would show the messages to users who may not read their source. Like a bridge's log of held messages,
  * it has no retention, is trimmed by its owner, and is deleted with it.
  */
-export function letterTopicOf({ id }: Topic): InternalTopic {
+export function letterTopicOf({ id }: Pick<Topic, 'id'>): InternalTopic {
   return `${PREFIX}${id}` as InternalTopic; // the public union has only the fixed names
 }
 

@@ -3,7 +3,7 @@
 import type { StateRecord, Step } from '../state/machine.ts';
 import { SEPARATOR } from '../state/record-format.ts';
 import { type Answer, answerTo, type Reply } from '../state/reply.ts';
-import { type CommandOf, partsOf, type QueuePosition } from './commands.ts';
+import { type CommandOf, partsOf, type StoredDetails } from './commands.ts';
 import type { Entry } from './entries.ts';
 import { needsIn, retriesIn } from './needs.ts';
 import type { Queue, QueueState, QueueWindow } from './queue-state.ts';
@@ -78,6 +78,7 @@ export function describe(state: QueueState, command: CommandOf<'describe'>, now:
     settings: queue.settings,
     own: queue.own,
     members: [...queue.members(now).values()].map(({ until: _, ...member }) => member),
+    ...(queue.pollers(now).size > 0 && { pollers: queue.pollers(now).size }),
     positions: sourcesOf(queue).map((source) => positionOf(queue, source)),
   });
 }
@@ -117,6 +118,7 @@ export function reset(state: QueueState, command: CommandOf<'reset'>, now: numbe
   window.removeAll(entries.filter((entry) => partsOf(queue.id).kind === 'amqp' || !isLetter(entry)));
   for (const { offset, state, letter, key } of entries)
     if (letter && state !== 'dying') window.retry(offset, letter, key);
+  window.unskip();
   window.next = command.offset;
   // the position is stored first, so that a crash during a rewind loses no unfinished message
   return answerDivisibly(command, 'done', window.changes().reverse());
@@ -161,6 +163,9 @@ export function forget(state: QueueState, command: CommandOf<'forget'>): Step<An
       if (window.size > 0 || records.length >= DELETIONS_PER_STEP) return answer(command, 'more', records);
     }
     if (queue.starts.has(topicId)) records.push(topicRecord(queue.id, topicId, null));
+    // a restored progress may never have got a queue that would delete it
+    if (queue.starts.has(topicId) && queue.starts.size === 1 && partsOf(queue.id).kind === 'amqp')
+      records.push(queueRecord(queue.id, null));
     if (records.length >= DELETIONS_PER_STEP) return answer(command, 'more', records);
   }
   for (const [key, pages] of state.handled) {
@@ -178,13 +183,14 @@ function parseSourceKey(key: string): Source {
 }
 
 function deletionRecords(window: QueueWindow): StateRecord[] {
+  window.unskip();
   // a window may be too large for one step
   window.removeAll(window.entries().slice(-WINDOW_SIZE));
   if (window.size > 0) return window.changes();
   return [...window.changes(), nextRecord(window.queue.id, window.source, null)];
 }
 
-function positionOf(queue: Queue, source: Source): QueuePosition {
+function positionOf(queue: Queue, source: Source): StoredDetails['positions'][number] {
   const window = queue.find(source);
   const { taken = 0, available = 0, dying = 0 } = window?.counts ?? {};
   const next = window?.next ?? queue.startOf(source);
@@ -197,6 +203,7 @@ function positionOf(queue: Queue, source: Source): QueuePosition {
     dying,
     ...(window?.lost && { lost: window.lost }),
     ...(window?.letters.size && { retried: window.letters.size }),
+    ...window?.reportedSkips,
   };
 }
 

@@ -19,7 +19,12 @@ export function needsIn(state: QueueState, asked: readonly AskedShard[]): QueueS
     // an AMQP queue stores a hold instead
     for (const topicId of kind === 'queue' ? queue.starts.keys() : [])
       for (const one of byTopic.get(topicId) ?? []) {
-        const from = queue.find(one)?.floor ?? queue.startOf(one);
+        const window = queue.find(one);
+        const from = window?.floor ?? queue.startOf(one);
+        if (window !== undefined && window.skipped.first() < Math.min(from, one.before)) {
+          needs.push({ topicId, shard: one.shard, from, what: 'backlog', ...window.reportedSkips });
+          continue;
+        }
         const { count = 0, lowest = one.before } = listed.get(one) ?? {};
         if (from >= (count < MAX_FLOORS ? one.before : lowest)) continue;
         listed.set(one, { count: count + 1, lowest: Math.min(lowest, from) });

@@ -47,11 +47,12 @@ export function resume(state: QueueState, command: CommandOf<'resume'>): Step<An
   const modified = unfinished.flatMap(({ offset }) => (window?.headers.has(offset) ? [offset] : []));
   return answer(command, {
     next,
-    floor: window?.floor ?? next,
+    floor: window?.keptFloor ?? next,
     unfinished: unfinished.map(({ offset, deliveries }) => [offset, deliveries] as const),
     ...(held.length > 0 && { held }),
     ...(modified.length > 0 && { modified }),
     ...(window?.backlog && { backlog: window.backlog }),
+    ...window?.reportedSkips,
   });
 }
 
@@ -79,5 +80,5 @@ export function advance(state: QueueState, command: CommandOf<'advance'>): Step<
   for (const [offset, text] of command.headers ?? [])
     if (window.get(offset)?.state === 'available') records.push(headersRecord(queue.id, window.source, offset, text));
   // without changes it only removes entries, which may fill any number of pages
-  return { ...answer(command, window.floor, records), isDivisible: command.changes.length === 0 };
+  return { ...answer(command, window.keptFloor, records), isDivisible: command.changes.length === 0 };
 }

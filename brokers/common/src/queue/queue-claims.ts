@@ -1,8 +1,10 @@
 /** What queues are still owed, as a kind of durable reader. */
 import { type Clock, type Logger, type StorageAdapter, StorageError } from '@robustmq/core';
 import type { Claim, Question, ReaderKind } from '@robustmq/core/internal/shard';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { type Ask, idOf, type QueueNeed, type QueueSummary, type RequestOf } from './commands.ts';
 import { ExpiredBacklog } from './expired-backlog.ts';
+import { restoredIn } from './skipped.ts';
 
 export interface ClaimSources {
   readonly storage: StorageAdapter;
@@ -19,7 +21,13 @@ export function queueClaims(sources: ClaimSources & { readonly clock: Clock; rea
     mayRead: () => sources.storage.topic('__queues') !== undefined,
     async claims(questions) {
       const ends = new Map(questions.map(({ topic, shard, before }) => [`${topic.id}/${shard}`, before]));
-      const backlogs = (await needsFor(sources, questions)).filter(({ what }) => what === 'backlog');
+      const backlogs: NamedNeed[] = [];
+      for (const need of (await needsFor(sources, questions)).filter(({ what }) => what === 'backlog')) {
+        const topic = need.skipped && sources.storage.topicById(need.topicId);
+        const [restored] = topic ? await restoredIn(sources.storage.shard(topic, need.shard), need.skipped) : [];
+        const from = Math.min(need.from, restored?.[0] ?? need.from);
+        if (from < (ends.get(`${need.topicId}/${need.shard}`) ?? 0)) backlogs.push({ ...need, from });
+      }
       const byShard = Map.groupBy(backlogs, ({ topicId, shard }) => `${topicId}/${shard}`);
       const toRead = questions.flatMap(({ topic, shard, before, purpose }) => {
         const from = (byShard.get(`${topic.id}/${shard}`) ?? []).reduce((min, { from }) => Math.min(min, from), before);
@@ -37,7 +45,10 @@ export function queueClaims(sources: ClaimSources & { readonly clock: Clock; rea
           reader: `queue ${JSON.stringify(name)}`,
           // as a consumer would that finds the records deleted, so that the loss shows before one returns
           async lose() {
-            const stretch = { from, to: ends.get(`${topicId}/${shard}`) ?? from, messages: [], isDeleted: true };
+            const to = ends.get(`${topicId}/${shard}`) ?? from;
+            // the next consumer learns which of them are really kept
+            const keptFrom = (await servicesOf(sources.storage).keptTopics.isOn()) ? 0 : to;
+            const stretch = { from, to, messages: [], isDeleted: true, keptFrom };
             const terms = { consumer: '', max: 0, maxDeliveries: 1 };
             await sources.ask(idOf('queue', name), 'take', { topicId, shard, stretch, ...terms });
           },

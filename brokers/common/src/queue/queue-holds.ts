@@ -22,10 +22,10 @@ export class QueueHolds {
     return this.#locks.run(queue, async () => {
       const details = await this.#ask(queue, 'describe', {});
       const floors = new Map<string, number[]>();
-      for (const { topicId, shard, floor } of details?.settings.hold === true ? details.positions : []) {
+      for (const { topicId, shard, floor, skipped } of details?.settings.hold === true ? details.positions : []) {
         const ofTopic = floors.get(topicId) ?? [];
         while (ofTopic.length < shard) ofTopic.push(0);
-        ofTopic[shard] = floor;
+        ofTopic[shard] = Math.min(floor, skipped?.[0]?.[0] ?? floor);
         floors.set(topicId, ofTopic);
       }
       await setReaderHolds(this.#options.storage, readerOf(partsOf(queue).name), floors);

@@ -39,6 +39,9 @@ const DEAD_LETTER_RETRY_MS = 5000;
 const DEAD_LETTERS_PER_REQUEST = 100;
 /** Maximum retried letters of a window that a consumer learns of at once. */
 const RETRIED_PER_LOOK = 200;
+/** How long a consumer leaves removed records alone, before it looks whether their removal was undone. */
+const SKIPPED_RECHECK_MS = 1000;
+const KEPT_LETTER_RECHECK_MS = 5000;
 /** A tick stops taking further windows once it has this many records. */
 const TICK_RECORDS = 100;
 
@@ -100,7 +103,7 @@ function handle(state: QueueState, command: QueueCommand, now: number, env: Queu
   switch (command.type) {
     case 'look':
       if (command.poller !== undefined) notePoller(queue, command.poller, now);
-      return answer(command, statusOf(state, command, env.budget));
+      return answer(command, statusOf(state, command, now, env));
     case 'take': {
       if (queue?.starts.has(command.topicId) !== true) return answer(command, { taken: [], expired: 0 });
       const window = queue.window(command);
@@ -108,11 +111,14 @@ function handle(state: QueueState, command: QueueCommand, now: number, env: Queu
       const terms = { ...command, until, room: env.budget.roomIn(window) };
       const { lost } = window;
       const result = command.retried
-        ? { taken: window.takeRetried(command.retried, terms), expired: 0 }
+        ? { taken: window.takeRetried(command.retried, terms, now + KEPT_LETTER_RECHECK_MS), expired: 0 }
         : window.take(command.stretch, terms);
+      // retention takes nothing, and reports records that it has yet to delete
+      if (command.stretch.isDeleted && command.max > 0 && !window.skipped.isEmpty)
+        window.seen = { logStart: command.stretch.to, at: now, turn: turnOf(window, env) };
       queue.counters.delivered += result.taken.length;
       for (const { deliveries } of result.taken) if (deliveries > 1) queue.counters.redelivered++;
-      queue.counters.dropped += result.expired + window.lost - lost;
+      queue.counters.dropped += result.expired + Math.max(0, window.lost - lost);
       return answerDivisibly(command, result, window.changes());
     }
     case 'settle': {
@@ -197,7 +203,8 @@ function handle(state: QueueState, command: QueueCommand, now: number, env: Queu
 function statusOf(
   state: QueueState,
   { queue: id, sources, consumer = '' }: CommandOf<'look'>,
-  budget: EntryBudget,
+  now: number,
+  env: QueueEnvironment,
 ): Outlook {
   const queue = state.queues.get(id);
   const windows = sources.map((source) => {
@@ -206,8 +213,10 @@ function statusOf(
     const next = window?.next ?? queue.startOf(source);
     if (window === undefined) return { wanted: next, next, isBusy: false };
     if (!window.mayTake(consumer)) return { wanted: null, next, isBusy: true };
-    const hasRoom = budget.roomIn(window) > 0;
-    const wanted = window.wanted(hasRoom) ?? null;
+    const hasRoom = env.budget.roomIn(window) > 0;
+    const { seen } = window;
+    const isRecent = seen !== undefined && now < seen.at + SKIPPED_RECHECK_MS && seen.turn === turnOf(window, env);
+    const wanted = window.wanted(hasRoom, isRecent ? seen.logStart : 0) ?? null;
     const retried = window.deliverableRetried(RETRIED_PER_LOOK, hasRoom);
     return {
       wanted,
@@ -218,6 +227,10 @@ function statusOf(
     };
   });
   return { settings: queue?.settings ?? DEFAULT_QUEUE_SETTINGS, windows };
+}
+
+function turnOf({ source }: QueueWindow, env: QueueEnvironment): number | undefined {
+  return env.shardAt(source)?.topic.undo?.turn;
 }
 
 /** Writes the dead letter and finishes the message in one step, so a crash leaves both or neither. */
@@ -232,6 +245,10 @@ function deadLetter(state: QueueState, command: CommandOf<'bury'>, now: number, 
     // the queue may have been deleted meanwhile
     if (find() !== window) return answer(command, true);
     window.deadLettered(offset, window.queue.own === undefined ? at + FAILURE_RETENTION_MS : undefined);
+    if (command.isKept) {
+      window.skip(offset, offset + 1);
+      window.lost++;
+    }
     window.queue.counters[letter === undefined ? 'dropped' : 'deadLettered']++;
     window.deadLetterAt = Math.min(window.deadLetterAt, at);
     return answer(command, true, window.changes());
@@ -271,7 +288,8 @@ function forward(state: QueueState, command: CommandOf<'forward'>, env: QueueEnv
 }
 
 function handleDeadLetter(state: QueueState, command: CommandOf<'handle'>, env: QueueEnvironment): Step<Answer> {
-  const { topicId, shard, offset, letter, logStart } = command;
+  const { topicId, shard, offset, letter, logStart, marks } = command;
+  if (marks !== undefined) return answer(command, true, markRecords(state, command, logStart, BigInt(`0x${marks}`)));
   const key = keyOf(topicId, shard, offset);
   if (isHandled(state, command) || state.retrying.has(key)) return answer(command, false);
   const marked = (): Step<Answer> => {

@@ -4,8 +4,18 @@ import { DueTimes } from '../state/due-times.ts';
 import type { StateRecord } from '../state/machine.ts';
 import { keyOf } from '../state/record-format.ts';
 import type { Entry } from './entries.ts';
-import { type DispatcherEpoch, headersRecord, nextRecord, pageRecord, readRecord, type Source } from './records.ts';
+import { type OffsetRange, OffsetRanges } from './offset-ranges.ts';
+import {
+  type DispatcherEpoch,
+  headersRecord,
+  nextRecord,
+  pageRecord,
+  readRecord,
+  type Source,
+  skippedRecord,
+} from './records.ts';
 import { type QueueSettings, settingsWith } from './settings.ts';
+import { MAX_SKIPPED_RANGES } from './skipped.ts';
 import { newQueueCounters, type QueueCounters } from './totals.ts';
 import { type BacklogCount, WINDOW_SIZE, Window } from './window.ts';
 
@@ -77,6 +87,8 @@ export class QueueWindow extends Window {
   readonly publishing: Set<number> = new Set();
   /** When to ask the host for dead letters again. Not stored. */
   deadLetterAt = 0;
+  /** Where a consumer has found the log to begin, at the time `at` and in this turn of the topic. Not stored. */
+  seen: { readonly logStart: number; readonly at: number; readonly turn: number | undefined } | undefined;
   /** The changed headers of unfinished messages, by offset. */
   readonly headers: Map<number, string> = new Map();
   /**
@@ -104,7 +116,13 @@ export class QueueWindow extends Window {
 
   /** Whether the log has a record of this window. */
   get isStored(): boolean {
-    return this.size + this.headers.size + this.obsoleteHeaders.size > 0 || this.storedNext !== undefined;
+    const { size, headers, obsoleteHeaders, skipped } = this;
+    return size + headers.size + obsoleteHeaders.size > 0 || !skipped.isEmpty || this.storedNext !== undefined;
+  }
+
+  /** The field of an answer that lists the skipped offsets, if there are any. */
+  get reportedSkips(): { readonly skipped: readonly OffsetRange[] } | undefined {
+    return this.skipped.isEmpty ? undefined : { skipped: this.skipped.within() };
   }
 
   /** Pending dead letters that are not being written yet. */
@@ -124,7 +142,13 @@ export class QueueWindow extends Window {
     this.changedPages.clear();
     if (backlog !== undefined || next !== (this.storedNext ?? queue.startOf(source)) || lost !== this.storedLost)
       records.push(nextRecord(queue.id, source, next, backlog, lost));
-    return records;
+    const { skipped, skippedChange } = this;
+    if (skippedChange === undefined) return records;
+    this.skippedChange = undefined;
+    skipped.coarsen(MAX_SKIPPED_RANGES);
+    const record = skippedRecord(queue.id, source, skipped.within());
+    // a crash in a divisible step must not lose the offsets that move between this record and the others
+    return skippedChange === 'grown' ? [record, ...records] : [...records, record];
   }
 }
 
@@ -169,6 +193,7 @@ export class QueueState {
     } else {
       const window = queue.window(record.source);
       if (record.kind === 'page') window.restore(record.page, record.entries);
+      else if (record.kind === 'skipped') window.skipped = new OffsetRanges(record.ranges);
       else if (record.kind === 'headers') {
         window.obsoleteHeaders.delete(record.offset);
         if (record.headers === null) window.headers.delete(record.offset);

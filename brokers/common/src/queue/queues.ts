@@ -17,6 +17,7 @@ import {
   type QueueCommand,
   type QueueDetails,
   type QueueFigures,
+  type QueuePosition,
   type QueueSummary,
   type ReaderKind,
   type RequestOf,
@@ -29,12 +30,14 @@ import { EntryBudget } from './entry-budget.ts';
 import { LetterClaims } from './letter-claims.ts';
 import { cleanUpLetterTopics } from './letter-topic.ts';
 import { LinkedOffsets } from './linked-offsets.ts';
+import { countOffsets } from './offset-ranges.ts';
 import { queueClaims } from './queue-claims.ts';
 import { QueueHolds } from './queue-holds.ts';
 import { queueMachine } from './queue-machine.ts';
 import type { Member } from './queue-state.ts';
 import { type Receipt, type ReceiveOptions, type Receiver, receive, sourceOf } from './receive.ts';
 import type { Source } from './records.ts';
+import { type RestoredQueues, restoreQueues, type SavedState } from './saved-queues.ts';
 import {
   checkQueueChanges,
   checkQueueName,
@@ -44,6 +47,7 @@ import {
   type QueueSettings,
 } from './settings.ts';
 import { ShareSource } from './share-source.ts';
+import { restoredIn } from './skipped.ts';
 import { UnfinishedLetters } from './unfinished-letters.ts';
 import type { DeadReason } from './window.ts';
 
@@ -272,7 +276,20 @@ export class Queues {
     const queue = queueId(name);
     const details = this.#host.isUsed ? await this.#ask(queue, 'describe', {}) : null;
     if (details === null) return undefined;
-    return { ...details, positions: details.positions.filter((source) => this.shardAt(source) !== undefined) };
+    const positions: QueuePosition[] = [];
+    for (const { skipped, lost = 0, ...position } of details.positions) {
+      const shard = this.shardAt(position);
+      if (shard === undefined) continue;
+      const restored = await restoredIn(shard, skipped);
+      const count = countOffsets(restored);
+      positions.push({
+        ...position,
+        floor: Math.min(position.floor, restored[0]?.[0] ?? position.floor),
+        available: position.available + count,
+        ...(lost > count && { lost: lost - count }),
+      });
+    }
+    return { name: details.name, settings: details.settings, own: details.own, members: details.members, positions };
   }
 
   /** Lists the queues. With `here`, lists only those that this node coordinates. */
@@ -337,15 +354,27 @@ export class Queues {
     return found;
   }
 
+  /** See {@link restoreQueues}. */
+  restore(saved: SavedState, to: Topic, isDryRun: boolean): Promise<RestoredQueues> {
+    return restoreQueues({ ask: this.#ask, storage: this.#options.storage }, saved, to, isDryRun);
+  }
+
   /** For a broker that dispatches a queue's messages itself. */
   dispatched(name: string): DispatchedQueue {
-    return new DispatchedQueue(this.#ask, name);
+    return new DispatchedQueue(this.#ask, idOf('amqp', name));
   }
 
   /** Undefined if the topic was deleted. */
   shardAt({ topicId, shard }: Source): Shard | undefined {
     const topic = this.#options.storage.topicById(topicId);
     return topic === undefined || shard >= topic.shards ? undefined : this.#options.storage.shard(topic, shard);
+  }
+
+  /** Like {@link shardAt}, also for a deleted topic that can be restored, whose messages consumers may still settle. */
+  shardToSettle(source: Source): Shard | undefined {
+    const kept = this.#options.storage.keptTopic(source.topicId);
+    if (kept === undefined) return this.shardAt(source);
+    return source.shard < kept.shards ? this.#options.storage.shard(kept, source.shard) : undefined;
   }
 
   // the cast is safe because `Ask` pairs each command type with its request and response

@@ -23,7 +23,7 @@ import { murmur2 } from '../topics/partitioner.ts';
 import type { Ask, Outlook, TakeRequest } from './commands.ts';
 import type { Retried } from './entries.ts';
 import type { Source } from './records.ts';
-import { readRetried } from './retried.ts';
+import { keptAmong, readRetried } from './retried.ts';
 import { DEFAULT_MAX_DELIVERIES, type QueueSettings } from './settings.ts';
 import { type DeliverableRange, WINDOW_SIZE } from './window.ts';
 
@@ -189,7 +189,7 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
   }
 }
 
-export function sourceOf({ topic, index }: Shard): Source {
+export function sourceOf({ topic, index }: Pick<Shard, 'topic' | 'index'>): Source {
   return { topicId: topic.id, shard: index };
 }
 
@@ -220,7 +220,9 @@ async function takeFrom(
     ...(settings.order === 'key' && record.key !== null && { key: murmur2(record.key) }),
     ...(expiresAt(record, shard.topic.settings) <= now && { isExpired: true }),
   }));
-  const stretch = { from, to, messages, ...(read.offsets === undefined && { isDeleted: true }) };
+  const current = read.offsets === undefined ? await shard.offsets() : undefined;
+  const deleted = current && { isDeleted: true, keptFrom: current.keptFrom ?? current.logStart };
+  const stretch = { from, to, messages, ...deleted };
   return await take(receiver, shard, { stretch }, found, settings, options);
 }
 
@@ -235,7 +237,9 @@ async function takeRetried(
   const found: Found = new Map();
   const [gone, skipped] = [new Set<number>(), new Set<number>()];
   let bytes = 0;
-  for await (const [offset, record] of readRetried(receiver, shard, all.slice(0, options.max))) {
+  const kept = await keptAmong(receiver.storage, shard, all);
+  const wanted = all.filter(({ offset }) => !kept.has(offset)).slice(0, options.max);
+  for await (const [offset, record] of readRetried(receiver, shard, wanted)) {
     if (record === undefined) gone.add(offset);
     else if (options.matches?.(record) === false) skipped.add(offset);
     else {
@@ -246,7 +250,14 @@ async function takeRetried(
   }
   const among = (offsets: Pick<Found, 'has'>): Retried[] =>
     all.filter(({ offset }) => offsets.has(offset)).sort((a, b) => a.offset - b.offset);
-  const retried = { found: among(found), gone: among(gone), skipped: among(skipped) };
+  // a letter may have been removed during the read
+  for (const offset of await keptAmong(receiver.storage, shard, among(gone))) kept.add(offset);
+  const retried = {
+    found: among(found),
+    gone: among(gone.difference(kept)),
+    skipped: among(skipped),
+    kept: among(kept),
+  };
   return await take(receiver, shard, { stretch: { from: 0, to: 0, messages: [] }, retried }, found, settings, options);
 }
 

@@ -7,6 +7,7 @@
  *                                      how many offsets were deleted before the queue had finished them
  *     w queue, topic id, shard, page   unfinished messages among 64 offsets; a step writes only changed pages
  *     a queue, topic id, shard, offset the headers of an unfinished message that a consumer has changed (format 2)
+ *     s queue, topic id, shard         unfinished offsets whose removal can be undone (format 2, see skipped.ts)
  *     h topic id, shard, page          which of 1,024 dead letters were retried or dropped; a retry also marks its
  *                                      letter in the shard of its queue
  *
@@ -16,6 +17,7 @@
 import type { StateRecord } from '../state/machine.ts';
 import { checkedCodec, keyOf, SEPARATOR, unknownRecord } from '../state/record-format.ts';
 import { type DeadReason, type Entry, type LetterPlace, PAGE } from './entries.ts';
+import type { OffsetRange } from './offset-ranges.ts';
 import type { QueueSettings } from './settings.ts';
 import type { BacklogCount } from './window.ts';
 
@@ -89,6 +91,13 @@ export function headersRecord(
   return { key: keyOf('a', queue, topicId, shard, offset), value };
 }
 
+export function skippedRecord(queue: string, { topicId, shard }: Source, ranges: readonly OffsetRange[]): StateRecord {
+  return {
+    key: keyOf('s', queue, topicId, shard),
+    value: ranges.length === 0 ? null : skippedCodec.encode({ ranges }),
+  };
+}
+
 /** `marks`: one bit per offset, starting with the lowest bit. */
 export function handledRecord({ topicId, shard }: Source, page: number, marks: bigint): StateRecord {
   const value = marks === 0n ? null : handledCodec.encode({ marks: marks.toString(16) });
@@ -126,6 +135,12 @@ export type ReadRecord =
       readonly offset: number;
       readonly headers: string | null;
     }
+  | {
+      readonly kind: 'skipped';
+      readonly queue: string;
+      readonly source: Source;
+      readonly ranges: readonly OffsetRange[];
+    }
   | { readonly kind: 'handled'; readonly source: Source; readonly page: number; readonly marks: bigint };
 
 /** @throws CORRUPT, FORMAT_TOO_NEW */
@@ -152,6 +167,8 @@ export function readRecord({ key, value }: StateRecord): ReadRecord {
       const headers = value && headersCodec.decode(value, key).headers;
       return { kind: 'headers', queue, source, offset: Number(last), headers };
     }
+    case 's':
+      return { kind: 'skipped', queue, source, ranges: value === null ? [] : skippedCodec.decode(value, key).ranges };
     case 'h': {
       const marks = value === null ? 0n : BigInt(`0x${handledCodec.decode(value, key).marks}`);
       // this key has no queue, so each part is one position earlier
@@ -206,4 +223,7 @@ const pageCodec = checkedCodec<{ readonly entries: readonly StoredEntry[] }>('w'
   Array.isArray(entries),
 );
 const headersCodec = checkedCodec<{ readonly headers: string }>('a', ({ headers }) => typeof headers === 'string');
+const skippedCodec = checkedCodec<{ readonly ranges: readonly OffsetRange[] }>('s', ({ ranges }) =>
+  Array.isArray(ranges),
+);
 const handledCodec = checkedCodec<{ readonly marks: string }>('h', ({ marks }) => /^[0-9a-f]+$/.test(String(marks)));

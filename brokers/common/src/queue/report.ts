@@ -26,8 +26,9 @@ export function purge(state: QueueState, command: CommandOf<'purge'>): Step<Answ
   const available = window.entries('available').filter(({ letter }) => letter === undefined);
   const { next } = window;
   window.removeAll(available);
+  const restored = window.recover(command.logStart ?? 0, command.end);
   window.next = Math.max(next, command.end);
-  return answerDivisibly(command, { removed: available.length, next }, window.changes());
+  return answerDivisibly(command, { removed: available.length + restored, next }, window.changes());
 }
 
 function isShared({ id, own }: Queue): boolean {
@@ -58,6 +59,7 @@ function figuresOf(queue: Queue, now: number): QueueFigures {
         available,
         waiting,
         held: (window?.size ?? 0) - available,
+        ...window?.reportedSkips,
       };
     }),
   };

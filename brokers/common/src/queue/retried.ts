@@ -6,6 +6,7 @@ import { type Clock, type Shard, type StorageAdapter, StorageError, type StoredR
 import { recordsAt } from '../log/records-at.ts';
 import { type History, historyOf, toRetry } from './dead-letter.ts';
 import type { LetterPlace, Retried } from './entries.ts';
+import { isKeptIn } from './skipped.ts';
 
 interface Readers {
   readonly storage: StorageAdapter;
@@ -18,7 +19,7 @@ export async function* readRetried(
   source: Shard,
   all: readonly Retried[],
 ): AsyncGenerator<readonly [offset: number, record: StoredRecord | undefined]> {
-  for (const together of Map.groupBy(all, ({ letter }) => `${letter.topicId}/${letter.shard}`).values()) {
+  for (const together of byLetterShard(all)) {
     const left = new Map(together.map(({ offset, letter }) => [letter.offset, offset]));
     const shard = together[0] && (await shardOfLetter(readers.storage, together[0].letter));
     const offsets = [...left.keys()].sort((a, b) => a - b);
@@ -33,6 +34,20 @@ export async function* readRetried(
   }
 }
 
+/** The offsets of the messages whose content is removed, and would return with an undo. */
+export async function keptAmong(storage: StorageAdapter, source: Shard, all: readonly Retried[]): Promise<Set<number>> {
+  const kept = new Set<number>();
+  const ofSource = all.some(({ letter }) => letter.isOmitted) ? await source.offsets() : undefined;
+  for (const together of byLetterShard(all)) {
+    const ofLetters = await (together[0] && (await shardOfLetter(storage, together[0].letter)))?.offsets();
+    for (const { offset, letter } of together) {
+      const isLetterKept = ofLetters ? isKeptIn(ofLetters, letter.offset) : storage.keptTopic(letter.topicId);
+      if (isLetterKept || (letter.isOmitted && ofSource && isKeptIn(ofSource, offset))) kept.add(offset);
+    }
+  }
+  return kept;
+}
+
 /** The timestamp check rules out another record at the original's offset in a recreated topic. */
 export async function readOriginal(
   clock: Clock,
@@ -43,6 +58,10 @@ export async function readOriginal(
   for await (const [record] of recordsAt(shard, [offset], { clock, gone() {} }))
     if (record?.timestamp === timestamp) return record;
   return undefined;
+}
+
+function byLetterShard(all: readonly Retried[]): Iterable<Retried[]> {
+  return Map.groupBy(all, ({ letter }) => `${letter.topicId}/${letter.shard}`).values();
 }
 
 /** Undefined if the topic was deleted. */

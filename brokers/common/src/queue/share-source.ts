@@ -2,9 +2,13 @@ import type { QueueKey, QueueReport, QueueSource, ReadyMessage, Shard } from '@r
 import { countAllVisible, type Unread } from '../log/hidden-offsets.ts';
 import type { HostOptions, StateHost } from '../state/state-host.ts';
 import { type AnswerOf, idOf, type QueueCommand, type QueueFigures } from './commands.ts';
+import { countOffsets } from './offset-ranges.ts';
 import { peekShards } from './peek.ts';
+import { restoredIn } from './skipped.ts';
 
 const ACTIONS = ['peek', 'purge'] as const;
+/** More than a peek can ask for. */
+const MAX_RESTORED_LISTED = 2000;
 
 type ShardFigures = QueueFigures['shards'][number];
 
@@ -22,7 +26,7 @@ export class ShareSource implements QueueSource {
     const all = this.#host.iterateAll<QueueFigures | undefined>((to) => ({ type: 'figures', queue: '', to }));
     for await (const queue of all) {
       if (queue === undefined) continue;
-      const shards = this.#shardsOf(queue);
+      const shards = await this.#shardsOf(queue);
       const kind = kindOf(queue);
       yield {
         kind,
@@ -66,6 +70,7 @@ export class ShareSource implements QueueSource {
         topicId,
         shard: shard.index,
         end,
+        logStart: offsets.logStart,
         to,
       }));
       if (purged === null) continue;
@@ -82,15 +87,17 @@ export class ShareSource implements QueueSource {
     if ((await this.#host.owner(queue)) !== node.id) return undefined;
     const [found] = await this.#host.request<AnswerOf<'figures'>>(queue, (to) => ({ type: 'figures', queue, to }));
     if (found === undefined) return undefined;
-    return this.#shardsOf(found).flatMap((figures) => {
+    return (await this.#shardsOf(found)).flatMap((figures) => {
       const topic = storage.topicById(figures.topicId);
       return topic === undefined ? [] : [[storage.shard(topic, figures.shard), figures] as const];
     });
   }
 
   /** Leaves out deleted topics, and adds the shards that a topic has gained and the queue has not read yet. */
-  #shardsOf({ shards }: QueueFigures): ShardFigures[] {
-    const known = new Map(shards.map((figures) => [`${figures.topicId}/${figures.shard}`, figures]));
+  async #shardsOf({ shards }: QueueFigures): Promise<ShardFigures[]> {
+    const known = new Map<string, ShardFigures>();
+    for (const one of shards)
+      known.set(`${one.topicId}/${one.shard}`, one.skipped ? await this.#withRestored(one) : one);
     return [...new Set(shards.map(({ topicId }) => topicId))].flatMap((topicId) =>
       Array.from(
         { length: this.#options.storage.topicById(topicId)?.shards ?? 0 },
@@ -98,6 +105,17 @@ export class ShareSource implements QueueSource {
           known.get(`${topicId}/${shard}`) ?? { topicId, shard, next: 0, available: 0, waiting: [], held: 0 },
       ),
     );
+  }
+
+  async #withRestored(figures: ShardFigures): Promise<ShardFigures> {
+    const { storage } = this.#options;
+    const topic = storage.topicById(figures.topicId);
+    const restored = topic ? await restoredIn(storage.shard(topic, figures.shard), figures.skipped) : [];
+    const first: (readonly [number, number])[] = [];
+    for (const [from, to] of restored)
+      for (let offset = from; offset < to && first.length < MAX_RESTORED_LISTED; offset++) first.push([offset, 0]);
+    const waiting = [...first, ...figures.waiting].sort(([a], [b]) => a - b);
+    return { ...figures, available: figures.available + countOffsets(restored), waiting };
   }
 }
 

@@ -5,9 +5,10 @@
  *     taken     -> released, timed out, consumer gone -> available
  *     taken     -> rejected, or its last delivery fails -> dying -> done, atomically with its dead letter
  *     done      -> its dead letter is retried -> available
+ *     available -> its record is removed -> skipped -> the removal is undone -> available
  *
- * `dying` means waiting to be dead-lettered. An offset below `next` without an entry is done, so one stuck message
- * blocks no other.
+ * `dying` means waiting to be dead-lettered. An offset below `next` that has no entry and is not skipped is done, so
+ * one stuck message blocks no other.
  */
 
 import {
@@ -19,6 +20,7 @@ import {
   pageOf,
   type Retried,
 } from './entries.ts';
+import { type OffsetRange, OffsetRanges } from './offset-ranges.ts';
 
 export type { DeadReason } from './entries.ts';
 
@@ -37,12 +39,17 @@ export interface DeliverableRange {
   readonly to: number;
   /** The range is below the start of the log. */
   readonly isDeleted?: boolean;
+  /** For such a range: an undo would bring back the records from this offset on. */
+  readonly keptFrom?: number | undefined;
   /** In ascending offset order. */
   readonly messages: readonly { readonly offset: number; readonly key?: number; readonly isExpired?: boolean }[];
 }
 
 /** What a consumer's node has found when it read retried letters. */
-export type LettersRead = Readonly<Record<'found' | 'gone' | 'skipped', readonly Retried[]>>;
+export type LettersRead = Readonly<Record<'found' | 'gone' | 'skipped', readonly Retried[]>> & {
+  /** Letters that are removed, and that an undo would bring back. They are read again later. */
+  readonly kept?: readonly Retried[];
+};
 
 export interface TakeOptions {
   readonly consumer: string;
@@ -80,6 +87,10 @@ export interface Advance {
   readonly headers?: readonly ChangedHeaders[] | undefined;
   /** Stored until `next` changes. */
   readonly backlog?: BacklogCount | undefined;
+  /** Offsets that count as done above, but were skipped unfinished (see skipped.ts). */
+  readonly skipped?: readonly OffsetRange[] | undefined;
+  /** Offsets that are no longer skipped. They are done, except what `changes` leaves unfinished. */
+  readonly takenUp?: readonly OffsetRange[] | undefined;
 }
 
 /** The messages from a dispatcher's `next` up to the offset `to`. */
@@ -98,6 +109,10 @@ export class Window {
   lost = 0;
   /** Pages whose entries have changed and need to be stored. */
   readonly changedPages: Set<number> = new Set();
+  /** Unfinished offsets below `next` whose records were removed (see skipped.ts). */
+  skipped: OffsetRanges = new OffsetRanges();
+  /** Set while a change of `skipped` needs to be stored. */
+  skippedChange: 'grown' | 'shrunk' | undefined;
   readonly #entries = new Entries();
   #wasLastTakeNew = false;
 
@@ -112,6 +127,11 @@ export class Window {
   /** The ack floor: no record below it is needed. */
   get floor(): number {
     return Math.min(this.next, this.#entries.firstOffset);
+  }
+
+  /** Like {@link floor}, if every removal is undone. */
+  get keptFloor(): number {
+    return Math.min(this.floor, this.skipped.first());
   }
 
   /** When to call {@link expire} next. */
@@ -163,9 +183,9 @@ export class Window {
   }
 
   /** The offset to read from for {@link take}. Undefined while nothing can be taken, whatever the log holds. */
-  wanted(hasRoom: boolean): number | undefined {
+  wanted(hasRoom: boolean, logStart = 0): number | undefined {
     const { firstDeliverable } = this.#entries;
-    if (hasRoom) return Math.min(firstDeliverable, this.next);
+    if (hasRoom) return Math.min(firstDeliverable, this.skipped.first(logStart), this.next);
     return Number.isFinite(firstDeliverable) ? firstDeliverable : undefined;
   }
 
@@ -176,7 +196,7 @@ export class Window {
 
   /** Assigns the range's available messages to the consumer, oldest first. */
   take(
-    { from, to, messages, isDeleted }: DeliverableRange,
+    { from, to, messages, isDeleted, keptFrom = to }: DeliverableRange,
     terms: TakeOptions,
   ): { readonly taken: readonly Taken[]; readonly expired: number } {
     const byOffset = new Map(messages.map((message) => [message.offset, message]));
@@ -185,7 +205,14 @@ export class Window {
     const maxSize = this.size + terms.room;
     const available = this.#entries.availableIn(from, to);
     this.#wasLastTakeNew = available.length === 0;
-    if (isDeleted === true) this.lost += available.length + (from > this.next ? 0 : Math.max(0, to - this.next));
+    if (isDeleted === true) {
+      this.lost += available.length + (from > this.next ? 0 : Math.max(0, to - this.next));
+      this.unskip(0, Math.min(keptFrom, to));
+      this.#skipUnfinished(Math.max(from, keptFrom), from > this.next ? from : to);
+      this.removeAll(available);
+      if (from <= this.next) this.next = Math.max(this.next, to);
+      return { taken: [], expired };
+    }
     for (const { offset } of available.toReversed()) {
       const message = byOffset.get(offset);
       if (message?.isExpired === true) expired++;
@@ -198,9 +225,12 @@ export class Window {
     // the window was rewound after this range was read
     if (from > this.next) return { taken, expired };
     for (const { offset, key, isExpired } of messages) {
-      if (offset < this.next) continue;
-      if (taken.length >= max || this.size >= maxSize) return { taken, expired };
-      this.next = offset + 1;
+      if (offset < this.next && !this.skipped.has(offset)) continue;
+      if (taken.length >= max || this.size >= maxSize) {
+        this.recover(from, offset);
+        return { taken, expired };
+      }
+      this.next = Math.max(this.next, offset + 1);
       // left by a divisible step that a crash cut short
       if (this.get(offset) !== undefined) continue;
       const entry: Entry = { offset, state: 'available', deliveries: 0, key };
@@ -208,8 +238,30 @@ export class Window {
       else if (this.#entries.isDeliverable(entry)) assign(entry);
       else this.#put(entry);
     }
+    this.recover(from, to);
     this.next = Math.max(this.next, to);
     return { taken, expired };
+  }
+
+  /** Remembers the offsets as unfinished. */
+  skip(from: number, to: number): void {
+    if (from >= to) return;
+    this.skipped.add(from, to);
+    this.skippedChange = 'grown';
+  }
+
+  /** @returns the number of offsets in the range that were skipped */
+  unskip(from = 0, to: number = Number.POSITIVE_INFINITY): number {
+    const count = this.skipped.isEmpty ? 0 : this.skipped.delete(from, to);
+    if (count > 0) this.skippedChange ??= 'shrunk';
+    return count;
+  }
+
+  /** Like {@link unskip}, for offsets that are in the log again, and so are not lost after all. */
+  recover(from: number, to: number): number {
+    const count = this.unskip(from, to);
+    this.lost = Math.max(0, this.lost - count);
+    return count;
   }
 
   /** Makes a finished message available again, with the content of its dead letter. */
@@ -227,12 +279,14 @@ export class Window {
   }
 
   /** Like {@link take}, for retried letters. Those in `gone` no longer exist, and those in `skipped` are not wanted. */
-  takeRetried({ found, gone, skipped }: LettersRead, terms: TakeOptions): Taken[] {
+  takeRetried({ found, gone, skipped, kept = [] }: LettersRead, terms: TakeOptions, retryAt = 0): Taken[] {
     const deliverable = (read: readonly Retried[]): Entry[] =>
       read.flatMap(({ offset, letter }) => {
         const entry = this.asRead(offset, letter);
         return entry !== undefined && this.#entries.isDeliverable(entry) ? [entry] : [];
       });
+    // without its key, since it must not hold up the key's other messages until the undo
+    for (const entry of deliverable(kept)) this.#put({ ...entry, state: 'taken', until: retryAt, key: undefined });
     this.lost += deliverable(gone).length;
     this.removeAll(deliverable([...gone, ...skipped]));
     const max = Math.min(terms.max, WINDOW_SIZE - this.#entries.countHeldBy(terms.consumer));
@@ -261,19 +315,24 @@ export class Window {
    * Applies a dispatcher's progress report. A dispatcher uses this instead of {@link take} and {@link settle}, and
    * limits the window size itself. Messages that are done or waiting to be dead-lettered do not change.
    */
-  advance({ from, next, changes, held }: Advance): void {
+  advance({ from, next, changes, held, skipped = [], takenUp = [] }: Advance): void {
     const heldFor = new Map(held);
+    const taken = new OffsetRanges(takenUp);
+    for (const range of skipped) this.#skipUnfinished(...range);
     if (from < this.next) {
       // another dispatcher got further, and left entries for messages that this one implicitly reports as done
       const named = new Set(changes.map(([offset]) => offset));
       this.removeAll(this.#entries.availableIn(from, next).filter(({ offset }) => !named.has(offset)));
     }
     for (const [offset, deliveries, reason] of changes) {
-      if (offset < this.next && this.#entries.get(offset)?.state !== 'available') continue;
+      const entry = this.#entries.get(offset);
+      const isUnread = offset >= this.next || (entry === undefined && taken.has(offset) && this.skipped.has(offset));
+      if (!isUnread && entry?.state !== 'available') continue;
       if (deliveries === undefined) this.remove(offset);
       else if (reason !== undefined) this.#put({ offset, state: 'dying', deliveries, reason });
       else this.#put({ offset, state: 'available', deliveries, heldFor: heldFor.get(offset) });
     }
+    for (const range of takenUp) this.unskip(...range);
     this.next = Math.max(this.next, next);
   }
 
@@ -328,6 +387,14 @@ export class Window {
   /** Removes the newest first, which is the cheap end of a key's offsets. */
   removeAll(entries: readonly Entry[]): void {
     for (const { offset } of entries.toReversed()) this.remove(offset);
+  }
+
+  /** The caller advances `next` to the end of the range. */
+  #skipUnfinished(from: number, to: number): void {
+    const available = from < to ? this.#entries.availableIn(from, to) : [];
+    for (const { offset } of available) this.skip(offset, offset + 1);
+    this.removeAll(available);
+    this.skip(Math.max(from, this.next), to);
   }
 
   #assign(entry: Entry, { consumer, until, maxDeliveries }: TakeOptions): Taken {

@@ -1,7 +1,7 @@
 import { type QueueOutcome, type Settlement, WINDOW_SIZE } from '@robustmq/broker-common/internal/queue';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { outcomeOf } from '../api/outcome.ts';
-import { byPartition, isFailure, topicFor } from '../api/partition.ts';
+import { authorizeRead, byPartition, isFailure, topicFor } from '../api/partition.ts';
 import { shareAcknowledgeSchema } from '../schema/share-acknowledge.ts';
 import type { RequestOf } from '../schema/table.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
@@ -55,9 +55,9 @@ export async function acknowledge(
   topics: Topics,
   context: RequestContext,
 ): Promise<readonly Acknowledged[]> {
-  const { queues } = context.services;
+  const { queues, storage } = context.services;
   const settle = async (topicId: string, index: number, batches: Batches): Promise<KafkaFailure | undefined> => {
-    const shard = index < 0 ? undefined : queues.shardAt({ topicId, shard: index });
+    const shard = index < 0 ? undefined : queues.shardToSettle({ topicId, shard: index });
     if (shard === undefined) return failure('UNKNOWN_TOPIC_OR_PARTITION', `there is no partition ${index}`);
     const settlements = settlementsOf(batches, context.version);
     if (isFailure(settlements)) return settlements;
@@ -72,7 +72,10 @@ export async function acknowledge(
   return await byPartition(context, topics, {
     partitionsOf: ({ partitions }) =>
       partitions.filter(({ acknowledgementBatches }) => acknowledgementBatches.length > 0),
-    find: ({ topicId }) => topicFor(context, 'read', { topicId }),
+    find: ({ topicId }) => {
+      const kept = storage.keptTopic(topicId);
+      return kept === undefined ? topicFor(context, 'read', { topicId }) : (authorizeRead(context, kept) ?? kept);
+    },
     answer: async ({ partitionIndex, acknowledgementBatches }, topic) => ({
       partitionIndex,
       failed: isFailure(topic) ? topic : await settle(topic.id, partitionIndex, acknowledgementBatches),

@@ -279,11 +279,11 @@ function queueRoutes(app: FastifyInstance, context: AdminContext): void {
             `${JSON.stringify(receipt)} is not a valid receipt`,
             'Send receipts exactly as they came with the messages',
           );
-        const topic = context.storage().topicById(topicId);
+        const topic = context.storage().topicById(topicId) ?? context.storage().keptTopic(topicId);
         if (topic !== undefined) allow(request, 'read', topic.name);
         const key = [topicId, index, consumer].join('.');
         const part = parts.get(key) ?? {
-          shard: queues.shardAt({ topicId, shard: Number(index) }),
+          shard: queues.shardToSettle({ topicId, shard: Number(index) }),
           consumer,
           receipts: new Map(),
         };
