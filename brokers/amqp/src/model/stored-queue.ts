@@ -34,10 +34,13 @@ export interface QueueIdentity extends QueueDeclaration, TopicChoice {
   arguments: FieldTable;
   /** Topic-backed queues only. Replaced before a policy changes the queue's TTL. */
   ttlHistory?: TtlHistory | undefined;
+  /** Set if the queue continues the progress of a deleted queue, which has this name in `__queues`. Needs format 2. */
+  readonly progress?: string | undefined;
 }
 
 export interface QueueStore {
   readonly source?: QueueSource;
+  readonly undo?: QueueUndo;
   readonly unapplied: UnappliedLog;
   /** Validates a declaration before the queue is created. @throws PRECONDITION_FAILED for invalid arguments */
   check(queue: QueueDeclaration): void;
@@ -66,8 +69,11 @@ export interface QueueStore {
    * without consumers.
    */
   open(queue: QueueIdentity): StoredQueue;
-  /** Removes the queue's messages. Idempotent. */
-  destroy(queue: QueueIdentity): Promise<void>;
+  /**
+   * Removes the queue's messages. Idempotent. With `kept`, its progress stays if its topic is deleted too.
+   * @returns whether the progress stays
+   */
+  destroy(queue: QueueIdentity, kept?: { readonly isOrphan: boolean }): Promise<boolean>;
   /**
    * Releases the topics that deleted queues still claim. `readQueueIds` must return the id of every queue that is not
    * deleted and whose declaration began before `readQueueIds` was called.
@@ -76,6 +82,16 @@ export interface QueueStore {
   /** Deletes the queues whose topics were deleted while no node was watching. */
   deleteOrphans?(): Promise<void>;
   close(): Promise<void>;
+}
+
+/** What the topology needs to keep a deleted queue for as long as its topic is kept. */
+export interface QueueUndo {
+  /** Whether a topic that is deleted now may be kept. */
+  isOn(): Promise<boolean>;
+  /** What has become of a deleted queue's topic. */
+  outcomeOf(queue: QueueIdentity): Promise<'kept' | 'restored' | 'gone'>;
+  /** Deletes the queue's progress. Idempotent. */
+  forget(queue: QueueIdentity): Promise<void>;
 }
 
 export interface StoredQueue extends Queue {
@@ -109,7 +125,9 @@ export interface TopologyCallbacks {
   /** Counts the due messages that this node holds back from in-memory queues, by queue id. */
   overdue(): ReadonlyMap<string, number>;
   /** Called when an auto-delete queue has lost its last consumer, `x-expires` has passed, or the topic is deleted. */
-  unused(queue: QueueIdentity): Promise<void>;
+  unused(queue: QueueIdentity, isOrphan?: boolean): Promise<void>;
+  /** Called when the removals of a topic may have been undone. */
+  restored(topic: string): void;
 }
 
 /** The held messages that a queue's own counts leave out. */

@@ -70,6 +70,8 @@ export interface Backing {
   sync(isCounted: boolean): Promise<void> | undefined;
   /** Like `sync(false)`, for a new consumer, whose channel must not wait for one of several stores. */
   syncUnlessLate?(): Promise<unknown>;
+  /** Signals that the log starts of the queue's topic may fall, now or in a moment. */
+  logMayHaveGrown?(): void;
   /** Whether `sync(true)` has nothing to do, and the queue's topic has not grown since this monotonic time. */
   isIdleSince?(time: number): boolean;
   /**

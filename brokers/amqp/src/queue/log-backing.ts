@@ -38,6 +38,9 @@ const IDLE_MS = 10_000;
 const POLL_INTERVAL_MS = 60_000;
 /** A backlog is counted once it has lasted this long, so consumers that keep up cause no second read. */
 const COUNT_AFTER_MS = 500;
+/** For this long after an undo, a queue with skipped messages polls for shards on other nodes to apply it. */
+const UNDO_POLLING_MS = 10_000;
+const UNDO_POLL_INTERVAL_MS = 250;
 const RETRY_MS = 100;
 const MAX_RETRY_MS = 2000;
 
@@ -70,6 +73,7 @@ export class LogBacking implements Backing {
   /** When the shards were last seen to grow, and the sum of their end offsets. */
   #grown = { at: -NEVER, published: 0 };
   #activeAt = -NEVER;
+  #undoneAt: number;
   /** Ends the loop's wait. */
   #wake: (() => void) | undefined;
   #watching: AbortController | undefined;
@@ -88,6 +92,7 @@ export class LogBacking implements Backing {
     this.#firstShard = shared.storage.shard(topic, 0);
     this.#ownership = new Ownership(this.#firstShard, shared.clock);
     this.#writer = writer;
+    this.#undoneAt = shared.clock.monotonic();
     this.#initialEnds = shared.storage.shards(topic).map((shard) =>
       shard.offsets().then(
         ({ committed }) => committed,
@@ -174,6 +179,13 @@ export class LogBacking implements Backing {
   syncUnlessLate(): Promise<unknown> {
     const maySkip = (): boolean => this.#epoch !== undefined && hasOtherStores(this.#shared, this.#firstShard);
     return readWithDeadline(this.#shared, this.#firstShard, this.sync(false), maySkip);
+  }
+
+  logMayHaveGrown(): void {
+    this.#undoneAt = this.#shared.clock.monotonic();
+    this.#mayHaveNewRecords = true;
+    this.#watching?.abort();
+    this.#wake?.();
   }
 
   isIdleSince(time: number): boolean {
@@ -434,7 +446,9 @@ export class LogBacking implements Backing {
     this.#watched = { at: now, tails: positions.reduce((sum, { from }) => sum + from, 0) };
     // back off, because waiting on a failing shard returns immediately every time
     if (before.tails === this.#watched.tails && now - before.at < RETRY_MS) await sleep({ clock, signal }, RETRY_MS);
-    const maxWaitMs = now - this.#activeAt < IDLE_MS ? IDLE_MS : POLL_INTERVAL_MS;
+    const awaitsUndo = now - this.#undoneAt < UNDO_POLLING_MS && this.readyLists.some(({ hasSkipped }) => hasSkipped);
+    const idleMs = now - this.#activeAt < IDLE_MS ? IDLE_MS : POLL_INTERVAL_MS;
+    const maxWaitMs = awaitsUndo ? UNDO_POLL_INTERVAL_MS : idleMs;
     const untilCountMs = Math.max(1, Math.ceil(this.#countAt - now));
     await storage.wait(positions, { maxWaitMs: Math.min(maxWaitMs, untilCountMs), signal });
   }

@@ -9,7 +9,12 @@
  */
 
 import { recordsAt } from '@robustmq/broker-common/internal/log';
-import type { BacklogCount, QueueAdvance, QueueChange } from '@robustmq/broker-common/internal/queue';
+import {
+  type BacklogCount,
+  isKeptIn,
+  type QueueAdvance,
+  type QueueChange,
+} from '@robustmq/broker-common/internal/queue';
 import type { BatchHeader, Clock, Shard, ShardOffsets, UnreadRange } from '@robustmq/core';
 import { InFlightMap, type MemoryShare } from '@robustmq/core/internal/runtime';
 import type { Message } from '../model/message.ts';
@@ -23,6 +28,7 @@ import type { Ownership } from './ownership.ts';
 import { readLog } from './read-log.ts';
 import { ITEM_OVERHEAD_BYTES, type Item, ReadyList } from './ready-list.ts';
 import { NEVER } from './rules.ts';
+import { SkippedOffsets } from './skipped-offsets.ts';
 import type { QueueSpec } from './spec.ts';
 import { canStoreCount, isCountValid } from './stored-count.ts';
 
@@ -58,6 +64,7 @@ export class LogReadyList extends ReadyList {
   readonly #storage: QueueServices['storage'];
   readonly #ownership: Ownership;
   readonly #readAhead: MemoryShare;
+  #skipped = new SkippedOffsets();
   #readTo = 0;
   #countedTo = 0;
   readonly #counted = { count: 0, bytes: 0 };
@@ -86,7 +93,7 @@ export class LogReadyList extends ReadyList {
   /** Those of the changed messages that wait to be dead-lettered. */
   #held = new Map<number, DeathReason>();
   /**
-   * Offsets at or above `#reportedNext` that were taken from the list, oldest first. Most are finished before they
+   * Offsets that were taken from the list since the last report. Most are finished before they
    * need to be reported.
    */
   #taken: number[] = [];
@@ -120,6 +127,17 @@ export class LogReadyList extends ReadyList {
     return { topicId: this.shard.topic.id, shard: this.shard.index, from: this.#countedTo, oldest };
   }
 
+  /** Whether an undo would bring back messages, or has done so and they are not all taken yet. */
+  get hasSkipped(): boolean {
+    return !this.#skipped.isEmpty;
+  }
+
+  /** For an offset from `readTo` on. After an undo, some of those are finished or unacked. */
+  isUnread(offset: number): boolean {
+    const skipped = this.#skipped;
+    return offset >= skipped.passed || (skipped.firstUnread(offset) === offset && !this.unfinished.has(offset));
+  }
+
   isCountedTo(offset: number): boolean {
     return this.#countedTo >= Math.min(offset, this.end);
   }
@@ -131,11 +149,16 @@ export class LogReadyList extends ReadyList {
 
   /** No message at or after this offset has ever been delivered. */
   get untouched(): number {
-    return Math.max(this.#next, this.#maybeDeliveredTo);
+    return Math.max(this.#next, this.#skipped.passed, this.#maybeDeliveredTo);
   }
 
   get hasChanges(): boolean {
-    return this.#changes.size > 0 || this.#next > this.#reportedNext;
+    const next = this.#next;
+    return (
+      this.#changes.size > 0 ||
+      Math.max(next, this.#skipped.passed) > this.#reportedNext ||
+      this.#skipped.hasChanges(next)
+    );
   }
 
   /** Whether the count is worth storing even without {@link hasChanges}. */
@@ -148,14 +171,21 @@ export class LogReadyList extends ReadyList {
     return this.#countedTo < this.end && canStoreCount(this.shard) && this.shard.isNear(this.#countedTo);
   }
 
-  /** Takes the shard's current offsets. Drops the ready messages that were removed, and a count that may have some. */
-  update({ logStart, lastStable, gaps = [] }: ShardOffsets): void {
-    for (let item = this.first; item !== undefined && item.offset < logStart; item = this.first) {
+  /**
+   * Takes the shard's current offsets. Skips the ready messages that were removed, and returns to those that are back.
+   * Drops a count that either makes wrong.
+   */
+  update(offsets: ShardOffsets): void {
+    const { logStart, lastStable, gaps = [] } = offsets;
+    this.#skipped.advance(this.#next);
+    for (let item = this.first; item !== undefined && this.hasReturned && item.offset < logStart; item = this.first) {
       this.shift();
-      this.finish(item);
+      this.#skip(item, offsets);
     }
+    const position = this.#skipped.follow(offsets);
+    if (position !== this.#next) this.#seek(position);
     const lost = gaps.reduce((sum, { base, end }) => sum + end - base, 0);
-    if (logStart > Math.max(this.#readTo, this.#logStart) || lost > this.#lostOffsets) this.#resetCount();
+    if (lost > this.#lostOffsets) this.#resetCount();
     this.#logStart = logStart;
     this.#lostOffsets = lost;
     this.end = Math.max(this.end, lastStable);
@@ -163,6 +193,7 @@ export class LogReadyList extends ReadyList {
 
   /** Whether the count is exact for a shard with these offsets. */
   isCurrent({ logStart, lastStable }: ShardOffsets): boolean {
+    if (this.hasSkipped && logStart < this.#logStart) return false;
     return this.#countedTo >= lastStable && logStart <= (this.first?.offset ?? this.#readTo);
   }
 
@@ -178,17 +209,19 @@ export class LogReadyList extends ReadyList {
       readonly held?: QueueAdvance['held'];
       readonly headers: ReadonlyMap<number, string>;
       readonly backlog?: BacklogCount | undefined;
+      readonly skipped?: QueueAdvance['skipped'];
     },
     untouched: number,
     clock: Clock,
     onHeld: (item: Item, reason: DeathReason) => void,
   ): Promise<void> {
     const offsets = await this.shard.offsets();
-    this.update(offsets);
     this.floor = stored.floor;
     this.#reportedNext = this.#readTo = this.#countedTo = stored.next;
+    this.#skipped = new SkippedOffsets(stored.next, stored.skipped);
+    this.update(offsets);
     this.#maybeDeliveredTo = Math.min(untouched, offsets.committed);
-    const { backlog } = stored;
+    const backlog = this.#readTo === stored.next ? stored.backlog : undefined;
     if (backlog !== undefined && (await isCountValid(this.shard, offsets, stored.next, backlog))) {
       this.#addCounted(backlog.count, backlog.bytes);
       this.#countedTo = backlog.to;
@@ -198,7 +231,8 @@ export class LogReadyList extends ReadyList {
     this.#copiedTo = this.#agedTo = stored.next;
     const returns = new Map(stored.unfinished);
     const held = new Map(stored.held);
-    const gone = (offset: number): void => void this.#changes.set(offset, [offset]);
+    const missing: number[] = [];
+    const gone = (offset: number): void => void missing.push(offset);
     for await (const records of recordsAt(this.shard, [...returns.keys()], { clock, gone }))
       for (const record of records) {
         const item = reader.ofRecord(record);
@@ -212,6 +246,11 @@ export class LogReadyList extends ReadyList {
         if (reason === undefined) this.requeue(item);
         else onHeld(item, reason);
       }
+    const later = missing.length > 0 ? await this.shard.offsets() : offsets;
+    for (const offset of missing) {
+      this.#changes.set(offset, [offset]);
+      if (isKeptIn(offsets, offset) || isKeptIn(later, offset)) this.#skipped.add(offset, offset + 1);
+    }
   }
 
   /**
@@ -232,19 +271,28 @@ export class LogReadyList extends ReadyList {
     const items: Item[] = [];
     const reader = new ItemReader(this.shard, this.#spec, this.#storage);
     let weight = 0;
-    const { next, end } = await readLog(this.shard, this.#readTo, isBusy ? READ_BYTES : 1, (cursor) => {
+    const from = this.#skipped.firstUnread(this.#readTo);
+    const maybeDeliveredTo = Math.max(this.#maybeDeliveredTo, this.#skipped.passed);
+    const { next, end } = await readLog(this.shard, from, isBusy ? READ_BYTES : 1, (cursor) => {
+      if (!this.isUnread(cursor.offset)) return true;
       if (weight >= (isBusy ? MAX_READ_WEIGHT : 1)) return false;
       const item = reader.at(cursor);
-      item.isRedelivered = item.offset < this.#maybeDeliveredTo;
+      item.isRedelivered = item.offset < maybeDeliveredTo;
       items.push(item);
       weight += item.weight;
       return true;
     });
+    if (end === undefined) {
+      // an undo may have lowered the log start again, which the next update finds
+      const offsets = await this.shard.offsets();
+      const keptFrom = offsets.keptFrom ?? offsets.logStart;
+      return this.update({ ...offsets, keptFrom, logStart: Math.max(offsets.logStart, next) });
+    }
     const neverExpires = items[0] !== undefined && expiryOf(this.#spec, items[0]) === NEVER;
     this.isHeadOnDisk = !isBusy && !isLimited && weight > MAX_IDLE_WEIGHT && neverExpires;
     if (this.isHeadOnDisk) return;
     if (this.shard.index > 0 && items.length > 0 && next > this.#confirmedTo) {
-      if (await this.#ownership.confirm()) this.#confirmedTo = Math.max(next, end ?? 0);
+      if (await this.#ownership.confirm()) this.#confirmedTo = Math.max(next, end);
       // ownership is unconfirmed, so a new owner may be delivering these messages too
       else for (const item of items) item.isRedelivered ||= item.offset >= this.#confirmedTo;
     }
@@ -254,17 +302,19 @@ export class LogReadyList extends ReadyList {
       this.#freshBytes += item.message.body.length;
     }
     this.#freshWeight += weight;
-    this.#updateEnd(next, end, this.#readTo);
+    this.#updateEnd(next, end, from);
     this.#readTo = next;
     // retention or compaction may have removed some of the counted messages
-    if (next >= this.#countedTo || end === undefined) this.#resetCount();
+    if (next >= this.#countedTo) this.#resetCount();
   }
 
   async countMore(): Promise<void> {
     let count = 0;
     let bytes = 0;
     let last: BatchHeader | undefined;
-    const { next, end } = await readLog(this.shard, this.#countedTo, COUNT_BYTES, (cursor) => {
+    const from = this.#skipped.firstUnread(this.#countedTo);
+    const { next, end } = await readLog(this.shard, from, COUNT_BYTES, (cursor) => {
+      if (!this.isUnread(cursor.offset)) return true;
       count++;
       last = cursor.header;
       bytes += cursor.value?.length ?? 0;
@@ -275,20 +325,13 @@ export class LogReadyList extends ReadyList {
       this.#anchor = [last.baseOffset, last.crc];
       this.#unreportedWeight += bytes + count * ITEM_OVERHEAD_BYTES;
     }
-    this.#updateEnd(next, end, this.#countedTo);
+    this.#updateEnd(next, end, from);
     this.#countedTo = next;
   }
 
   /** Discards the read-ahead. The messages stay counted. */
   shrink(): void {
-    const { first } = this.fresh;
-    if (first === undefined || this.fresh.size === 1) return;
-    this.#readTo = first.offset;
-    this.#freshWeight = this.#freshBytes = 0;
-    for (let item = this.fresh.shift(); item !== undefined; item = this.fresh.shift()) {
-      this.#counted.count++;
-      this.#counted.bytes += item.message.body.length;
-    }
+    if (this.fresh.size > 1) this.#discardFresh();
   }
 
   /**
@@ -352,6 +395,10 @@ export class LogReadyList extends ReadyList {
     const sorted = offsets.toSorted((a, b) => a - b);
     for await (const records of recordsAt(this.shard, sorted, { clock, gone() {} }))
       for (const record of records) messages.set(record.offset, copyOf(reader.ofRecord(record).message));
+    const missing = offsets.flatMap((offset) => (messages.has(offset) ? [] : (this.unfinished.get(offset) ?? [])));
+    const current = missing.length > 0 ? await this.shard.offsets() : undefined;
+    this.#skipped.advance(this.#next);
+    for (const item of missing) if (current && isKeptIn(current, item.offset)) this.#skip(item, current);
     return messages;
   }
 
@@ -367,7 +414,8 @@ export class LogReadyList extends ReadyList {
     this.#held = new Map();
     this.#changes = new Map();
     this.#taken = [];
-    this.#reportedNext = this.#next;
+    this.#skipped.advance(this.#next);
+    this.#reportedNext = this.#skipped.passed;
     this.#unreportedWeight = 0;
     return {
       from,
@@ -376,6 +424,7 @@ export class LogReadyList extends ReadyList {
       held,
       headers: this.#takeHeaders(changes),
       backlog: this.#backlog,
+      ...this.#skipped.takeChanges(),
     };
   }
 
@@ -384,10 +433,34 @@ export class LogReadyList extends ReadyList {
     this.#freshWeight -= item.weight;
     this.#freshBytes -= item.message.body.length;
     this.#trackUnfinished(item);
+    // the report that it was skipped may not have been sent yet
+    if (item.offset < this.#reportedNext) this.#changes.delete(item.offset);
     // finished messages must not accumulate while the log accepts no writes
     if (this.#taken.length > 2 * this.unfinished.size + 4096)
       this.#taken = this.#taken.filter((offset) => this.unfinished.has(offset));
     this.#taken.push(item.offset);
+  }
+
+  /** For a message whose record was removed. */
+  #skip(item: Item, offsets: ShardOffsets): void {
+    this.finish(item);
+    if (isKeptIn(offsets, item.offset)) this.#skipped.add(item.offset, item.offset + 1);
+  }
+
+  #seek(offset: number): void {
+    this.#discardFresh();
+    this.#readTo = offset;
+    this.isHeadOnDisk = false;
+    this.#resetCount();
+  }
+
+  #discardFresh(): void {
+    this.#readTo = this.#next;
+    this.#freshWeight = this.#freshBytes = 0;
+    for (let item = this.fresh.shift(); item !== undefined; item = this.fresh.shift()) {
+      this.#counted.count++;
+      this.#counted.bytes += item.message.body.length;
+    }
   }
 
   #takeHeaders(changes: readonly QueueChange[]): QueueAdvance['headers'] {
@@ -406,7 +479,7 @@ export class LogReadyList extends ReadyList {
   }
 
   get #backlog(): BacklogCount | undefined {
-    if (this.#anchor === undefined || !canStoreCount(this.shard)) return undefined;
+    if (this.#anchor === undefined || !canStoreCount(this.shard) || this.#next < this.#skipped.passed) return undefined;
     const count = this.#counted.count + this.fresh.size;
     return { to: this.#countedTo, count, bytes: this.#counted.bytes + this.#freshBytes, anchor: this.#anchor };
   }

@@ -179,6 +179,6 @@ export class AmqpSource implements QueueSource, QueueLookup {
     });
     if (log === undefined || inMemory.length === limit) return inMemory;
     const rest = await peekShards([{ shard: log.shard, from: log.readTo }], limit - inMemory.length, this.#shared);
-    return [...inMemory, ...rest];
+    return [...inMemory, ...rest.filter(({ record }) => log.isUnread(record.offset))];
   }
 }

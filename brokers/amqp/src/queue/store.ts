@@ -5,9 +5,11 @@ import { retryUntil } from '@robustmq/broker-common/internal/runtime';
 import { CREATED_FOR_ANNOTATION, FOLLOWS_ANNOTATION, isReservedTopic } from '@robustmq/broker-common/internal/topics';
 import { type BrokerContext, isStorageError, type QueueSource } from '@robustmq/core';
 import { messageWithHint, openShare } from '@robustmq/core/internal/runtime';
+import { getTopicHold } from '@robustmq/core/internal/settings';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { AmqpError } from '../errors.ts';
 import type { QueueDeclaration } from '../model/port.ts';
-import type { QueueIdentity, QueueStore, StoredQueue, TopologyCallbacks } from '../model/stored-queue.ts';
+import type { QueueIdentity, QueueStore, QueueUndo, StoredQueue, TopologyCallbacks } from '../model/stored-queue.ts';
 import { UnappliedLog } from '../model/unapplied-log.ts';
 import { type AmqpSettings, DEFAULT_UNACKNOWLEDGED_BYTES } from '../settings.ts';
 import { releaseAbandonedClaims } from '../stored/abandoned-claims.ts';
@@ -23,8 +25,16 @@ import { serveCounts } from './remote-counts.ts';
 import { rulesOf } from './rules.ts';
 import { AmqpSource } from './source.ts';
 import type { QueueSpec } from './spec.ts';
-import { isClaimedBy, wouldRestrict } from './topic-claim.ts';
-import { createTopic, destroyTopic, leavesQueueName, progressOf, topicNameOf } from './topics.ts';
+import { isClaimedBy, isUndone, wouldRestrict } from './topic-claim.ts';
+import {
+  createTopic,
+  destroyTopic,
+  leavesQueueName,
+  progressNameOf,
+  progressOf,
+  topicNameOf,
+  topicOfQueue,
+} from './topics.ts';
 
 /** Maximum bytes waiting to be appended to one shard. */
 const MAX_PENDING_BYTES = 8 * 1024 * 1024;
@@ -39,6 +49,11 @@ export function openQueueStore(ctx: BrokerContext<StoreSettings>, topologyCallba
 
 class Store implements QueueStore {
   readonly source: QueueSource;
+  readonly undo: QueueUndo = {
+    isOn: () => servicesOf(this.#shared.storage).keptTopics.isOn(),
+    outcomeOf: (identity) => this.#outcomeOf(identity),
+    forget: (identity) => this.#deleteProgress(identity),
+  };
   readonly unapplied: UnappliedLog;
   readonly #shared: QueueServices;
   readonly #held: HeldElsewhere;
@@ -160,13 +175,16 @@ class Store implements QueueStore {
     return handle;
   }
 
-  async destroy(identity: QueueIdentity): Promise<void> {
+  async destroy(identity: QueueIdentity, kept?: { readonly isOrphan: boolean }): Promise<boolean> {
     this.#handles.get(identity.id)?.close();
-    if (identity.node !== undefined) return;
+    if (identity.node !== undefined) return false;
     await this.#stopping.get(identity.id);
-    await this.#withRetries(() => destroyTopic(this.#shared, identity));
-    if (this.#shared.storage.topic('__queues') !== undefined)
-      await this.#withRetries(() => progressOf(this.#shared, identity).delete());
+    // a topic that has been restored meanwhile must not be deleted again
+    if (kept?.isOrphan && isUndone(this.#shared.storage.topic(topicOfQueue(identity)))) return true;
+    const stays = await this.#withRetries(() => destroyTopic(this.#shared, identity));
+    if (kept !== undefined && (kept.isOrphan || !stays)) return true;
+    await this.#deleteProgress(identity);
+    return false;
   }
 
   releaseAbandoned(readQueueIds: () => Promise<ReadonlySet<string>>): Promise<void> {
@@ -189,6 +207,20 @@ class Store implements QueueStore {
     await this.#shared.queues.release();
   }
 
+  async #outcomeOf(identity: QueueIdentity): ReturnType<QueueUndo['outcomeOf']> {
+    const topic = await servicesOf(this.#shared.storage).keptTopics.afterDeletion(topicOfQueue(identity));
+    if (topic === 'kept') return topic;
+    const holder = topic && isUndone(topic) ? getTopicHold(topic)?.id : undefined;
+    // after several deletions, the topic may return with the claim of the first queue
+    const isOwn = holder === identity.id || progressNameOf(identity).endsWith(`/${holder}`);
+    return isOwn ? 'restored' : 'gone';
+  }
+
+  async #deleteProgress(identity: QueueIdentity): Promise<void> {
+    if (this.#shared.storage.topic('__queues') !== undefined)
+      await this.#withRetries(() => progressOf(this.#shared, identity).delete());
+  }
+
   #specOf(identity: QueueIdentity): QueueSpec {
     return { identity, rules: rulesOf(identity), broker: this.#broker };
   }
@@ -200,6 +232,10 @@ class Store implements QueueStore {
       handle?.findTopic();
       handle?.stream?.readNewShards();
       if (topic.annotations?.[FOLLOWS_ANNOTATION] !== undefined) handle?.updateClaim();
+      if (type !== 'deleted' && isUndone(topic)) {
+        handle?.served?.backing.logMayHaveGrown?.();
+        this.#shared.topology.restored(topic.name);
+      }
       if (type === 'deleted' && handle !== undefined && isClaimedBy(topic, handle.identity))
         void this.#deleteOrphan(handle);
     }
@@ -209,13 +245,13 @@ class Store implements QueueStore {
   async #deleteOrphan({ identity, topicName: topic }: QueueHandle): Promise<void> {
     const { topology, logger } = this.#shared;
     const about = { vhost: identity.vhost, queue: identity.name, topic };
-    await topology.unused(identity).then(
+    await topology.unused(identity, true).then(
       () => logger.warn(about, 'an AMQP queue was deleted with its topic'),
       (err: unknown) => logger.warn({ ...about, err }, 'could not delete the AMQP queue of a deleted topic'),
     );
   }
 
-  #withRetries(call: () => Promise<void>): Promise<void> {
+  #withRetries<T>(call: () => Promise<T>): Promise<T> {
     const { clock } = this.#shared;
     return retryUntil(clock, clock.monotonic() + RETRY_TIMEOUT_MS, call);
   }

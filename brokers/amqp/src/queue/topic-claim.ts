@@ -62,6 +62,11 @@ export function restoredStarts(topic: Topic): readonly number[] | undefined {
   return hold?.isRestored ? (hold.from ?? []) : undefined;
 }
 
+/** Whether `topic restore` has undone the topic's removals, and it has not been deleted since. */
+export function isUndone(topic: Topic | undefined): boolean {
+  return topic?.undo !== undefined && topic.undo.recreated === undefined;
+}
+
 /** The retention that a queue needs from its topic. */
 export function retentionOf({ type, maxAgeMs, maxBytes }: QueueRules): TopicSettings['retention'] {
   const limit = (value: number): number => (type !== 'stream' || value === NEVER ? -1 : value);
@@ -185,7 +190,11 @@ export async function reuse(storage: StorageAdapter, topic: Topic, rules: QueueR
   const creator = topic.annotations?.[CREATED_FOR_ANNOTATION];
   if ((creator !== DELETED_QUEUE && creator !== SHARED_TOPIC) || getTopicHold(topic) !== undefined) return topic;
   const shards = rules.type === 'stream' ? storage.shards(topic) : [];
-  const ends = await Promise.all(shards.map(async (shard) => (await shard.offsets()).committed));
+  const offsets = await Promise.all(shards.map((shard) => shard.offsets()));
+  // a stream has nothing to hide in an empty shard, and shows the records that an undo brings back
+  const ends = offsets.map(({ logStart, committed, keptFrom }) =>
+    keptFrom !== undefined && logStart === committed ? 0 : committed,
+  );
   const annotations = Object.fromEntries(ends.flatMap((end, at) => (end > 0 ? [[streamStartKey(at), `${end}`]] : [])));
   const more = topic.shards <= rules.maxPriority && { shards: rules.maxPriority + 1 };
   return more || ends.some((end) => end > 0) ? await storage.alterTopic(topic.name, { ...more, annotations }) : topic;

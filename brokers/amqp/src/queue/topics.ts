@@ -5,6 +5,7 @@ import {
   type DispatchedQueue,
   holdsEarlyDeadLetters,
   LEAVES_QUEUE_ANNOTATION,
+  restoredProgressOf,
 } from '@robustmq/broker-common/internal/queue';
 import {
   CREATED_FOR_ANNOTATION,
@@ -75,8 +76,18 @@ export function topicOfQueue({ vhost, name, separateTopic }: QueueIdentity): str
   return separateTopic ?? topicNameOf(vhost, name);
 }
 
-export function progressOf({ queues }: QueueServices, { name, id }: QueueIdentity): DispatchedQueue {
-  return queues.dispatched(`${name.replace(/[^\w.-]/g, '_').slice(0, 64)}/${id}`);
+export function progressOf({ queues }: QueueServices, identity: QueueIdentity): DispatchedQueue {
+  return queues.dispatched(progressNameOf(identity));
+}
+
+export function progressNameOf({ name, id, progress }: Pick<QueueIdentity, 'name' | 'id' | 'progress'>): string {
+  return progress ?? `${name.replace(/[^\w.-]/g, '_').slice(0, 64)}/${id}`;
+}
+
+/** The progress that a snapshot may have left for the queue that a restored topic waits for. */
+export function restoredProgressIn(storage: StorageAdapter, topic: Topic | undefined): string | undefined {
+  const waits = topic !== undefined && restoredStarts(topic) !== undefined;
+  return waits && storage.placement.hasFormat(2) ? restoredProgressOf(topic) : undefined;
 }
 
 export function shardFor(storage: StorageAdapter, topic: Topic, { rules }: QueueSpec, message: Message): Shard {
@@ -138,34 +149,44 @@ export async function initProgress(shared: QueueServices, spec: QueueSpec, topic
     throw new AmqpError('RESOURCE_ERROR', 'the limit on the number of queues is reached: delete some');
 }
 
-/** Deletes the queue's own topic unless others need it, and otherwise releases the queue's claim on it. Idempotent. */
-export async function destroyTopic(shared: QueueServices, identity: QueueIdentity): Promise<void> {
+/**
+ * Deletes the queue's own topic unless others need it, and otherwise releases the queue's claim on it. Idempotent.
+ * @returns whether the queue has left a topic that stays
+ */
+export async function destroyTopic(shared: QueueServices, identity: QueueIdentity): Promise<boolean> {
   const { storage } = shared;
   const topic = storage.topic(topicOfQueue(identity));
+  let stays = false;
   try {
-    if (topic) await leaveTopic(shared, topic, identity);
+    if (topic) stays = await leaveTopic(shared, topic, identity);
     const namesake = identity.separateTopic && storage.topic(identity.name);
     if (namesake && !leavesQueueName(namesake))
       await storage.alterTopic(namesake.name, { annotations: { [LEAVES_QUEUE_ANNOTATION]: 'true' } });
   } catch (error) {
     if (!isStorageError(error, 'TOPIC_UNKNOWN')) throw error;
   }
+  return stays;
 }
 
 export function leavesQueueName(topic: Topic | undefined): boolean {
   return topic?.annotations?.[LEAVES_QUEUE_ANNOTATION] !== undefined && getTopicHold(topic) === undefined;
 }
 
-async function leaveTopic({ storage, leftovers }: QueueServices, topic: Topic, identity: QueueIdentity): Promise<void> {
+async function leaveTopic(
+  { storage, leftovers }: QueueServices,
+  topic: Topic,
+  identity: QueueIdentity,
+): Promise<boolean> {
   const isUser = isCreatedFor(topic, identity) || isClaimedBy(topic, identity);
   // a topic that an earlier queue has left for good is not this queue's to delete
   const { [CREATED_FOR_ANNOTATION]: creator, [LEFTOVER_ANNOTATION]: leftover } = topic.annotations ?? {};
   const mayEnd = isUser && (creator !== DELETED_QUEUE || leftover !== undefined);
   const annotations = mayEnd ? await leftovers.deleteWithQueue(topic) : {};
   const current = storage.topicById(topic.id);
-  if (annotations === undefined || current === undefined) return;
+  if (annotations === undefined || current === undefined) return false;
   if (isCreatedFor(current, identity)) await disown(storage, current, annotations);
   else await release(storage, current, { identity, rules: rulesOf(identity) }, annotations);
+  return isUser;
 }
 
 function tag(text: string): string {

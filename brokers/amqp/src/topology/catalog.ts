@@ -58,6 +58,13 @@ export interface KnownBinding extends Route, Omit<BindingEntry, 'arguments'> {
   readonly key: string;
 }
 
+export interface ResolvedBinding {
+  readonly source: KnownExchange;
+  readonly destination: KnownExchange | KnownQueue;
+  readonly routingKey: string;
+  readonly arguments: FieldTable;
+}
+
 export interface KnownHost extends HostPolicies {
   readonly name: string;
   readonly exchanges: NameMap<KnownExchange>;
@@ -373,6 +380,7 @@ function identityOf(entry: QueueEntry, { effective, hasPolicyRoute }: AppliedPol
     hasPolicyRoute,
     arguments: effective,
     separateTopic: entry.separateTopic,
+    progress: entry.progress,
   };
 }
 

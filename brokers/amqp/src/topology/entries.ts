@@ -61,6 +61,22 @@ export interface QueueEntry extends DeclaredEntry, TopicChoice {
    * node finishes the work.
    */
   readonly unfinished?: 'creating' | 'deleting';
+  /** See `QueueIdentity`. */
+  readonly progress?: string;
+}
+
+/** A deleted queue that returns if its topic is restored (see kept-queues.ts). */
+export interface KeptQueue {
+  readonly queue: QueueEntry;
+  readonly topic: string;
+  readonly bindings: readonly KeptBinding[];
+  /** The queue was deleted because its topic was. */
+  readonly isOrphan: boolean;
+}
+
+export interface KeptBinding extends Pick<BindingEntry, 'routing' | 'routingKey' | 'arguments'> {
+  /** A name, not an id. */
+  readonly exchange: string;
 }
 
 export interface BindingEntry {
@@ -113,6 +129,10 @@ export interface LimitEntry {
 /** The key of an entry. Names are hashed, because two 255-byte names do not fit in a Meta key. */
 export function keyOf(kind: 'vhost' | 'exchange' | 'queue' | 'limit', vhost: string, name = ''): string {
   return `${kind}/${digestOf([vhost, name])}`;
+}
+
+export function keptKeyOf(queueKey: string): string {
+  return `kept-${queueKey}`;
 }
 
 /** These keys sort before those of queues, so a starting node never serves a queue without its policy. */

@@ -1,7 +1,7 @@
 import { type BrokerContext, type Meta, type MetaGuard, StorageError } from '@robustmq/core';
 import { type FollowedRows, HeadRow, META_LIMITS, RetryingMeta, rowCodec } from '@robustmq/core/internal/meta';
 import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
-import { CONSISTENT_HASH, type Entry, type TtlHistoryEntry } from './entries.ts';
+import { CONSISTENT_HASH, type Entry, type KeptQueue, keptKeyOf, keyOf, type TtlHistoryEntry } from './entries.ts';
 
 export interface Change {
   /** Keys of rows that must still be as this node knows them: at the same revision, or absent. */
@@ -9,6 +9,7 @@ export interface Change {
   readonly puts?: readonly (readonly [key: string, entry: Entry])[];
   readonly deletes?: readonly string[];
   readonly clusterName?: string;
+  readonly keeps?: KeptQueue;
 }
 
 /**
@@ -21,8 +22,8 @@ const CLUSTER_NAME_KEY = '-cluster-name';
 const TIMEOUT_MS = 15_000;
 
 /**
- * Limits, policies, consistent-hash exchanges, TTL histories and the cluster's name are stored inside a row of the kind
- * `head`. Other entries are rows of their own.
+ * Limits, policies, consistent-hash exchanges, TTL histories, kept queues and the cluster's name are stored inside a
+ * row of the kind `head`. Other entries are rows of their own.
  */
 type Row =
   | Entry
@@ -31,6 +32,7 @@ type Row =
       readonly entry?: Entry;
       readonly ttlHistory?: TtlHistoryEntry;
       readonly clusterName?: string;
+      readonly kept?: KeptQueue;
     };
 
 const codec = rowCodec<Row>('a', 1, (json) => {
@@ -49,6 +51,8 @@ type Dependencies = Pick<BrokerContext, 'clock' | 'random' | 'logger'>;
  * changes, so all nodes see the same order.
  */
 export class TopologyRows {
+  /** By key. */
+  readonly kept: Map<string, KeptQueue> = new Map();
   readonly #deps: Dependencies;
   readonly #meta: RetryingMeta;
   readonly #head: HeadRow;
@@ -71,6 +75,8 @@ export class TopologyRows {
       random,
       logger,
       took: (key, known) => {
+        if (known?.row.kind === 'head' && known.row.kept !== undefined) this.kept.set(key, known.row.kept);
+        else this.kept.delete(key);
         if (key !== HEAD_KEY) took(key, entryOf(known?.row));
       },
     });
@@ -102,13 +108,14 @@ export class TopologyRows {
   }
 
   /**
-   * The ids of all queues in Meta, including those being created or deleted. Catches up with Meta first.
+   * The ids of all queues in Meta, including those being created or deleted, and kept ones. Catches up with Meta first.
    * @throws META_UNAVAILABLE, also if this object is closed
    */
   async readQueueIds(): Promise<ReadonlySet<string>> {
     if (!(await this.#head.catchUp())) throw metaTimeoutError();
     const ids = new Set<string>();
     await new Pace(this.#deps.clock).map(this.entries(), ([, row]) => row.kind === 'queue' && ids.add(row.id));
+    for (const { queue } of this.kept.values()) ids.add(queue.id);
     if (this.#head.isClosed) throw metaTimeoutError();
     return ids;
   }
@@ -118,11 +125,15 @@ export class TopologyRows {
    * change.
    * @throws META_UNAVAILABLE
    */
-  async commit({ unchanged = [], puts: entries = [], deletes = [], clusterName }: Change): Promise<boolean> {
+  async commit({ unchanged = [], puts: entries = [], deletes = [], clusterName, keeps }: Change): Promise<boolean> {
     const guards = unchanged.map((key): MetaGuard => ({ key, revision: this.#rows?.revisionOf(key) ?? 0 }));
     const puts = [HEAD_ROW, ...entries.map(([key, entry]) => ({ key, value: codec.encode(rowOf(entry)) }))];
     if (clusterName !== undefined)
       puts.push({ key: CLUSTER_NAME_KEY, value: codec.encode({ kind: 'head', clusterName }) });
+    if (keeps !== undefined) {
+      const key = keptKeyOf(keyOf('queue', keeps.queue.vhost, keeps.queue.name));
+      puts.push({ key, value: codec.encode({ kind: 'head', kept: keeps }) });
+    }
     const result = await this.#withTimeout(this.#meta.commit({ id: this.#deps.random.uuid(), guards, puts, deletes }));
     await (result.ok ? this.reach(result.revision) : this.catchUp());
     return result.ok;

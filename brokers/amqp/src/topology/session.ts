@@ -15,7 +15,7 @@ import type {
 } from '../model/port.ts';
 import { isSubscriptionQueue } from '../model/subscription-name.ts';
 import { unappliedExchangeArguments, unappliedQueueArguments } from '../queue/unapplied.ts';
-import type { KnownExchange, KnownQueue } from './catalog.ts';
+import type { KnownExchange, KnownQueue, ResolvedBinding } from './catalog.ts';
 import type { ClientContext } from './client-context.ts';
 import {
   deadLetterUserOf,
@@ -45,7 +45,7 @@ import { defaultExchangeError, describeResource, inUse, notFound, queueLockedErr
 import { isReplyQueue, REPLY_TO } from './reply-names.ts';
 import { deadLetterRights } from './rights.ts';
 import { chooseTopic, hasRestoredSeparateTopic, type ImportedQueue } from './topic-choice.ts';
-import type { NewQueue, ResolvedBinding } from './topology.ts';
+import type { NewQueue } from './topology.ts';
 
 const RESERVED_PREFIX = 'amq.';
 /** How many exclusive queues are deleted concurrently when their connection closes. */

@@ -2,9 +2,10 @@ import type { StoredPrincipal } from '@robustmq/broker-common/internal/access';
 import type { BrokerContext, Meta, Topic } from '@robustmq/core';
 import { Loop, Pace } from '@robustmq/core/internal/runtime';
 import { getTopicHold, tableSettingsOf } from '@robustmq/core/internal/settings';
-import type { FieldTable } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore, TopicChoice } from '../model/stored-queue.ts';
+import { isUndone } from '../queue/topic-claim.ts';
+import { restoredProgressIn } from '../queue/topics.ts';
 import type { AmqpSettings } from '../settings.ts';
 import {
   Catalog,
@@ -14,6 +15,7 @@ import {
   type KnownExchange,
   type KnownQueue,
   policiesOf,
+  type ResolvedBinding,
 } from './catalog.ts';
 import { Delays } from './delays.ts';
 import {
@@ -22,6 +24,7 @@ import {
   type Entry,
   type HostMetadata,
   isInMemory,
+  keptKeyOf,
   keyOf,
   type PolicyEntry,
   type PolicyName,
@@ -31,6 +34,7 @@ import {
 } from './entries.ts';
 import { checkLimits } from './entry-limits.ts';
 import { saveTable } from './fields.ts';
+import { KeptQueues } from './kept-queues.ts';
 import { Limits } from './limits.ts';
 import { MemoryEntries } from './memory-entries.ts';
 import { NameLocks } from './name-locks.ts';
@@ -57,13 +61,6 @@ const MAX_STRICT_ATTEMPTS = 5;
 
 export type NewQueue = QueueDeclaration & TopicChoice & Pick<QueueEntry, 'deadLetterUser'>;
 
-export interface ResolvedBinding {
-  readonly source: KnownExchange;
-  readonly destination: KnownExchange | KnownQueue;
-  readonly routingKey: string;
-  readonly arguments: FieldTable;
-}
-
 /**
  * Changes the topology. Callers check permissions first. When a call resolves, every responsive node knows of the
  * change.
@@ -83,6 +80,7 @@ export class Topology {
   readonly #usage: Usage;
   readonly #locks: NameLocks;
   readonly #unfinished: UnfinishedQueues;
+  readonly #kept: KeptQueues;
   readonly #policyUpdates: PolicyUpdates;
   readonly #ttlHistories: TtlHistories;
   readonly #binds = new SharedCommits((change) => this.#commit(change));
@@ -106,6 +104,14 @@ export class Topology {
     this.#usage = new Usage(this.#peers);
     this.limits = new Limits(ctx, this.#usage);
     this.#locks = new NameLocks(ctx, this.#peers);
+    this.#kept = new KeptQueues(ctx, {
+      catalog: this.catalog,
+      rows: this.#rows,
+      store,
+      locks: this.#locks,
+      commit: (change) => this.#commit(change),
+      bind: (binding) => this.bind(binding),
+    });
     this.#unfinished = new UnfinishedQueues(this.#rows, store, {
       commit: (change) => this.#commit(change),
       dropBindingsOf: (id) => this.#dropBindingsOf(id),
@@ -301,6 +307,7 @@ export class Topology {
     };
     const add = async (): Promise<KnownQueue> => {
       for (;;) {
+        if (this.#rows.kept.has(keptKeyOf(key))) await this.#kept.settle(key);
         const host = this.catalog.host(vhost);
         if (host === undefined) throw vhostDeletedError(vhost);
         const known = host.queues.get(name);
@@ -308,7 +315,11 @@ export class Topology {
         checkLimits(this.catalog, tables.arguments);
         if (this.#rows.get(key) !== undefined) await this.#unfinished.finish(key);
         else if (isInMemory(declared)) await this.#addLocal({ ...entry, node: this.#ctx.node.id });
-        else await this.#rows.commit({ unchanged: [key, ...hostKeys(vhost)], puts: [[key, creating(entry)]] });
+        else {
+          const progress = this.#kept.progressFor(key) ?? restoredProgressIn(this.#ctx.storage, this.#topicOf(entry));
+          const unchanged = [key, keptKeyOf(key), ...hostKeys(vhost)];
+          await this.#rows.commit({ unchanged, puts: [[key, creating({ ...entry, ...(progress && { progress }) })]] });
+        }
       }
     };
     const addWithinLimit = (): Promise<KnownQueue> => this.limits.addQueue(this.catalog.host(vhost), name, add);
@@ -324,20 +335,42 @@ export class Topology {
   }
 
   /** Does not wait for a table to copy the queue's topic. If the rest of the deletion fails, `repair` finishes it. */
-  deleteUnusedQueue(queue: QueueIdentity): Promise<void> {
+  deleteUnusedQueue(queue: QueueIdentity, isOrphan = false): Promise<void> {
     const topic = this.#topicOf(queue);
-    if (topic === undefined || tableSettingsOf(topic.settings) === undefined) return this.deleteQueue(queue);
-    return new Promise((resolve, reject) => void this.deleteQueue(queue, resolve).then(resolve, reject));
+    if (topic === undefined || tableSettingsOf(topic.settings) === undefined)
+      return this.deleteQueue(queue, { isOrphan });
+    return new Promise(
+      (onHidden, reject) => void this.deleteQueue(queue, { isOrphan, onHidden }).then(onHidden, reject),
+    );
   }
 
-  /** `onHidden` is called when clients no longer see a topic-backed queue, before its topic is deleted. */
-  async deleteQueue({ vhost, name, id, node }: QueueIdentity, onHidden?: () => void): Promise<void> {
+  /** Brings back the queue that was deleted with this topic. Never rejects: after a failure, `repair` does it. */
+  async topicRestored(topic: string): Promise<void> {
+    await this.#kept.settleAll(topic).catch((err: unknown) => {
+      if (!this.#isClosed) this.#ctx.logger.warn({ err, topic }, 'cannot restore the AMQP queue of a topic yet');
+    });
+  }
+
+  /**
+   * `onHidden` is called when clients no longer see a topic-backed queue, before its topic is deleted. `isOrphan`: the
+   * topic was deleted first.
+   */
+  async deleteQueue(
+    { vhost, name, id, node }: QueueIdentity,
+    { onHidden, isOrphan = false }: { onHidden?(): void; readonly isOrphan?: boolean } = {},
+  ): Promise<void> {
     if (node !== undefined) return await this.#changeAt(node, id, undefined);
     const key = keyOf('queue', vhost, name);
     await this.#locks.hold(key, async () => {
       for (let row = this.#rows.get(key); row?.kind === 'queue' && row.id === id; row = this.#rows.get(key))
         if (row.unfinished === 'deleting') await this.#unfinished.finish(key, onHidden);
-        else await this.#commit({ unchanged: [key], puts: [[key, { ...row, unfinished: 'deleting' }]] });
+        else {
+          const kept = await this.#kept.keep(row, isOrphan);
+          if (isOrphan && isUndone(this.#topicOf(row))) return;
+          if (this.#rows.get(key) !== row) continue;
+          await this.#commit({ unchanged: [key], puts: [[key, { ...row, unfinished: 'deleting' }]], ...kept });
+        }
+      await this.#kept.settle(key);
     });
   }
 
@@ -397,6 +430,7 @@ export class Topology {
       ([key, row]) => row.kind === 'queue' && row.unfinished && unfinished.push(key),
     );
     await Promise.all(unfinished.map((key) => this.#locks.hold(key, () => this.#unfinished.finish(key))));
+    await this.#kept.settleAll();
     await this.#ttlHistories.deleteOrphans();
     await this.store.deleteOrphans?.();
     await this.store.releaseAbandoned(() => this.#rows.readQueueIds());

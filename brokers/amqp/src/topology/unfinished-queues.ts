@@ -1,6 +1,6 @@
 import { RobustError } from '@robustmq/core';
 import type { QueueIdentity, QueueStore } from '../model/stored-queue.ts';
-import type { QueueEntry } from './entries.ts';
+import { keptKeyOf, type QueueEntry } from './entries.ts';
 import type { Change, TopologyRows } from './rows.ts';
 
 /** What finishing a queue needs from the topology. */
@@ -34,11 +34,13 @@ export class UnfinishedQueues {
     const { unfinished, ...finished } = row;
     const commit = async (change: Change): Promise<boolean> =>
       this.#rows.get(key) === row && (await topology.commit({ ...change, unchanged: [key] }));
+    const kept = this.#rows.kept.get(keptKeyOf(key));
+    const keptKeys = kept === undefined ? [] : [keptKeyOf(key)];
     if (unfinished === 'deleting') {
       await topology.dropBindingsOf(row.id);
       onHidden?.();
-      await this.#store.destroy(topology.identityOf(row));
-      await commit({ deletes: [key] });
+      const isKept = await this.#store.destroy(topology.identityOf(row), kept);
+      await commit({ deletes: isKept ? [key] : [key, ...keptKeys] });
       return;
     }
     try {
@@ -49,6 +51,6 @@ export class UnfinishedQueues {
       if (isFinal && (await commit({ puts: [[key, { ...row, unfinished: 'deleting' }]] }))) await this.finish(key);
       throw error;
     }
-    await commit({ puts: [[key, finished]] });
+    await commit({ puts: [[key, finished]], deletes: keptKeys });
   }
 }

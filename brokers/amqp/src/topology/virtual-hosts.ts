@@ -26,6 +26,7 @@ export async function openVirtualHosts<Config extends object>(
   openStore: OpenStore<Config>,
 ): Promise<OpenVirtualHosts> {
   let opening: Promise<void> | undefined;
+  let isOpen = false;
   // the store calls back only for queues that the topology has opened
   const store = await openStore(ctx, {
     *route(source, letter) {
@@ -35,7 +36,9 @@ export async function openVirtualHosts<Config extends object>(
       return yield* routeDeadLetter(ctx, topology, source, letter);
     },
     overdue: () => topology.delays.overdue,
-    unused: (queue) => topology.deleteUnusedQueue(queue),
+    unused: (queue, isOrphan) => topology.deleteUnusedQueue(queue, isOrphan),
+    // until then, the first repair does it
+    restored: (topic) => void (isOpen && topology.topicRestored(topic)),
   });
   const topology: Topology = new Topology(ctx, ctx.meta, store);
   const permissions = Access.of(ctx.accessControl)?.store.amqp;
@@ -48,6 +51,7 @@ export async function openVirtualHosts<Config extends object>(
     opening = topology.open();
     await opening;
     opening = undefined;
+    isOpen = true;
     for (const name of ctx.config.virtualHosts ?? []) await topology.addHost(name);
     const bridged = Bridge.of(ctx.storage)?.virtualHost;
     if (bridged !== undefined) await topology.addHost(bridged);

@@ -51,6 +51,7 @@ export function openStoreOn(node, config = {}, steps = { crashed: false }) {
         return routingKey.split(',').flatMap((name) => known.get(name) ?? []);
       },
       overdue: () => new Map(),
+      restored() {},
       unused: async ({ name }) => void unused.push(name),
     },
   );

@@ -63,10 +63,12 @@ export class TtlHistories {
     }
   }
 
-  /** Deletes the histories of deleted queues. */
+  /** Deletes the histories of deleted queues that are not kept. */
   async deleteOrphans(): Promise<void> {
     const keys: string[] = [];
+    const kept = new Set(this.#rows.kept.values().map(({ queue }) => ttlHistoryKeyOf(queue.id)));
     await new Pace(this.#ctx.clock).map(this.#rows.entries(), ([key, row]) => {
+      if (kept.has(key)) return;
       if (row.kind === 'ttl-history' && this.#catalog.byId(row.queue) === undefined && !this.#rows.isAhead(key))
         keys.push(key);
     });
