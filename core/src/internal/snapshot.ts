@@ -41,6 +41,6 @@ export {
   stableEndsOf,
 } from '../snapshot/topic/find.ts';
 export type { TopicRestore } from '../snapshot/topic/restore-row.ts';
-export { savedRecords, savedRows } from '../snapshot/topic/saved-state.ts';
+export { savedLog, savedRecords, savedRows } from '../snapshot/topic/saved-state.ts';
 export { TopicRestores } from '../snapshot/topic/topic-restores.ts';
 export { isDamageRecorded, verifySnapshot } from '../snapshot/verify.ts';

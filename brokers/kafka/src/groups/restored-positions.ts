@@ -16,14 +16,19 @@ export function isPositionIn(topicId: string, key: string): boolean {
 /**
  * Stores them as a mirror does, which works while the group has members.
  * @param saved the records for which {@link isPositionIn} is true
- * @returns the groups
+ * @returns the groups that have got them, and those that `skipsActive` has left out because they have members
  * @throws NOT_SUPPORTED without a Kafka broker on this node
  */
 export async function restorePositions(
   saved: ReadonlyMap<string, Uint8Array>,
   { id, name }: Topic,
-  options: { readonly storage: StorageAdapter; readonly clock: Clock; readonly isDryRun: boolean },
-): Promise<string[]> {
+  options: {
+    readonly storage: StorageAdapter;
+    readonly clock: Clock;
+    readonly isDryRun: boolean;
+    readonly skipsActive: boolean;
+  },
+): Promise<Record<'restored' | 'active', string[]>> {
   const positions = [...saved].flatMap(([key, value]) => {
     const record = readRecord({ key, value });
     if (record.kind !== 'offset' || record.committed === null) return [];
@@ -33,6 +38,9 @@ export async function restorePositions(
   });
   const byGroup = Map.groupBy(positions, ({ group }) => group);
   const groups = new LocalGroups({ ...options, config: { timeoutMs: TIMEOUT_MS } });
+  const active: string[] = [];
+  for (const group of options.skipsActive ? byGroup.keys() : []) if (await groups.hasMembers(group)) active.push(group);
+  for (const group of active) byGroup.delete(group);
   for (const [group, own] of options.isDryRun ? [] : byGroup)
     for (const offsets of splitIntoSteps(
       group,
@@ -44,5 +52,5 @@ export async function restorePositions(
       if (error !== undefined)
         throw new StorageError('NOT_SUPPORTED', `the group ${group} refused its positions: ${error}`);
     }
-  return [...byGroup.keys()];
+  return { restored: [...byGroup.keys()], active };
 }

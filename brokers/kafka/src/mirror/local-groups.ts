@@ -6,6 +6,8 @@ import { validateId } from '../coordinator/records.ts';
 import type { ErrorName } from '../error-codes.ts';
 import type {
   CommitCommand,
+  DescribeCommand,
+  DescribedGroup,
   FetchedOffset,
   GroupCoordinator,
   ListCommand,
@@ -61,6 +63,13 @@ export class LocalGroups {
       groups.requestOwner<OffsetsCommand, readonly FetchedOffset[]>(group, command, timeoutMs),
     );
     return new Map(found.map((one) => [positionKey(one.topicId, one.partition), one]));
+  }
+
+  async hasMembers(group: string): Promise<boolean> {
+    const found = await this.#ask(group, (groups, timeoutMs) =>
+      groups.requestOwner<DescribeCommand, DescribedGroup | null>(group, { type: 'describe', group }, timeoutMs),
+    );
+    return (found?.consumer?.members ?? found?.members ?? []).length > 0;
   }
 
   store(

@@ -36,7 +36,7 @@ export function reportOn(
     ...missing.slice(0, MAX_NAMED),
     missing.length > MAX_NAMED && `${missing.length - MAX_NAMED} more ranges of offsets`,
     saved.shards.some(({ openFrom }) => openFrom !== undefined) && 'transactions that were open then',
-    'other positions. Queues, dead letters and RocketMQ groups start at the first record, and MQTT sessions after the last',
+    'other positions. RocketMQ groups that commit offsets start at the first record, and MQTT sessions after the last',
     hold &&
       `the definition of ${hold.name}. Its messages wait until ${row.name === saved.name ? 'it' : `the queue ${row.name}`} is declared`,
     tableSettingsOf(saved.settings) &&

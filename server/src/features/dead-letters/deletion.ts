@@ -17,7 +17,7 @@ import type { DeletionLoss, TopicExtension } from '../topics/topic-extension.ts'
 
 const COUNT_TIMEOUT_MS = 2000;
 const MAX_NAMED_QUEUES = 5;
-const NO_RESTORE = '`topic restore` does not bring dead letters back. Only a restore of the whole cluster can.';
+const NO_RESTORE = '`topic restore` brings back only the dead letters that a snapshot has.';
 
 export function lettersInDeletion(context: AdminContext): TopicExtension {
   const { storage } = context;

@@ -1,10 +1,11 @@
-/** Restores a topic's deny rules and schemas, and the positions of its Kafka groups. */
+/** Restores a topic's deny rules and schemas, the positions of its groups and queues, and its dead letters. */
 
 import { deniesTopic } from '@robustmq/broker-common/internal/access';
+import { Queues } from '@robustmq/broker-common/internal/queue';
 import { restoreSchemas, Schemas } from '@robustmq/broker-common/internal/schemas';
 import { isPositionIn, restorePositions } from '@robustmq/broker-kafka/internal/mirror';
 import { isStorageError, type Topic } from '@robustmq/core';
-import { type FoundTopic, type SavedTopic, savedRecords, savedRows } from '@robustmq/core/internal/snapshot';
+import { type FoundTopic, type SavedTopic, savedLog, savedRecords, savedRows } from '@robustmq/core/internal/snapshot';
 import type { AdminContext } from '../../admin/context.ts';
 import { ruleProblem } from '../access/rule-problem.ts';
 import { pluralize } from '../cost/format.ts';
@@ -39,12 +40,26 @@ export async function restoreState(
   if (to.id === saved.id) return notes;
   const positions = await savedRecords(from, '__groups', (key) => isPositionIn(saved.id, key), clock);
   try {
-    const groups = await restorePositions(positions, to, { storage: context.storage(), clock, isDryRun });
-    const names = [...groups.slice(0, MAX_NAMED), ...(groups.length > MAX_NAMED ? ['...'] : [])].join(', ');
-    if (groups.length > 0) notes.push(`With the positions of ${pluralize(groups.length, 'Kafka group')}: ${names}.`);
+    const options = { storage: context.storage(), clock, isDryRun, skipsActive: to.name !== saved.name };
+    notes.push(...notesOn('Kafka group', await restorePositions(positions, to, options)));
   } catch (error) {
     if (!isStorageError(error, 'NOT_SUPPORTED')) throw error;
     notes.push(`Not restored: the positions of Kafka groups, because ${error.message}.`);
   }
-  return notes;
+  const state = {
+    topic: saved,
+    idOf: (name: string) => from.topics.find((one) => one.name === name)?.id,
+    recordsOf: (name: string) => savedLog(from, name, clock),
+  };
+  return [...notes, ...notesOn('queue', await services.get(Queues).restore(state, to, isDryRun))];
+}
+
+function notesOn(kind: string, { restored, active }: Record<'restored' | 'active', readonly string[]>): string[] {
+  const named = (all: readonly string[]): string =>
+    [...all.slice(0, MAX_NAMED), ...(all.length > MAX_NAMED ? ['...'] : [])].join(', ');
+  return [
+    restored.length > 0 && `With the positions of ${pluralize(restored.length, kind)}: ${named(restored)}.`,
+    active.length > 0 &&
+      `Not restored: the positions of ${pluralize(active.length, kind)} with members, since a copy would add to the lag: ${named(active)}.`,
+  ].filter((note) => note !== false);
 }
