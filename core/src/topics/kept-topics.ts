@@ -55,12 +55,18 @@ export function undoneRow(
   return { ...undone, overrides: alteredOverrides(own, { retention, ...(cleanup !== undefined && { cleanup }) }) };
 }
 
-/** A queue that has claimed the topic since keeps it. */
+/**
+ * A queue that has claimed the topic since keeps its claim. It owns the topic, and so trims it, only if a queue did
+ * before. An annotation whose value is a queue's id says so.
+ */
 function beforeDeletion(before: TopicOverrides, { overrides: { annotations = {} } }: TopicRow): TopicOverrides {
   const added = Object.fromEntries(Object.entries(annotations).filter(([key]) => !(key in NO_MQTT_NAME)));
-  const isClaimed = getTopicHold({ annotations: added as Record<string, string> }) !== undefined; // stored, so no null
-  return {
-    ...before,
-    annotations: isClaimed ? { ...before.annotations, ...added } : { ...added, ...before.annotations },
-  };
+  const earlier = before.annotations ?? {};
+  const [queue, earlierQueue] = [added, earlier].map(
+    (stored) => getTopicHold({ annotations: stored as Record<string, string> })?.id, // stored, so no null
+  );
+  if (queue === undefined) return { ...before, annotations: { ...added, ...earlier } };
+  const passedOn = Object.entries(earlier).map(([key, value]) => [key, value === earlierQueue ? queue : value]);
+  const claim = Object.entries(added).filter(([, value]) => value !== queue);
+  return { ...before, annotations: Object.fromEntries([...passedOn, ...claim]) };
 }
