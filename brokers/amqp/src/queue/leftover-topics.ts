@@ -128,7 +128,8 @@ export class LeftoverTopics {
 
   async #written(topic: Topic): Promise<string> {
     const all = await Promise.all(this.#ctx.storage.shards(topic).map((shard) => shard.offsets()));
-    return String(all.reduce((sum, { committed }) => sum + committed, 0));
+    // an undo counts as a write, or a restored topic would be deleted again
+    return String(all.reduce((sum, { committed }) => sum + committed, topic.undo?.turn ?? 0));
   }
 }
 

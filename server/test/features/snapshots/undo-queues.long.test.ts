@@ -2,6 +2,7 @@ import { readdir } from 'node:fs/promises';
 import { firstRecords, Queues } from '@robustmq/broker-common/internal/queue';
 import { silentLogger, systemClock } from '@robustmq/core';
 import { rowsOf } from '@robustmq/core/internal/meta';
+import { getTopicHold } from '@robustmq/core/internal/settings';
 import { servicesOf } from '@robustmq/core/internal/storage';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { connectKafka } from '../../../../test/clients/access/kafka-client.ts';
@@ -359,6 +360,36 @@ describe('an AMQP queue', () => {
       expect(await drain(channel, 'jobs')).toEqual(['old', 'new']);
     },
   );
+
+  test('that has created a shared topic again does not trim it after the undo', async () => {
+    const it = await open([...SCHEDULED, 'brokers.amqp.keepAcknowledgedMs=0']);
+    await it.run('topic create orders --retention 30d');
+    const worker = await amqpWorker(portOf(it.node, 'amqp'), 'orders', () => true);
+    await it.publish('orders', 'old');
+    await expect.poll(() => worker.done, POLL).toEqual(['old']);
+    await worker.channel.checkQueue('orders');
+    await it.node.storage.deleteTopic('orders');
+    await expect.poll(() => worker.starts, POLL).toBe(2);
+    await it.run('topic restore orders');
+    await it.publish('orders', 'new');
+    await expect.poll(() => worker.done, POLL).toEqual(['old', 'new']);
+    const floors = () => getTopicHold(it.node.storage.topic('orders')).from;
+    await expect.poll(floors, POLL).toEqual([2]);
+    expect(await recordsOf(it.node, 'orders')).toEqual(['0 old', '1 new']);
+  });
+
+  test('leaves a topic that was deleted after it, and is restored, in place', async () => {
+    const it = await open();
+    const channel = await it.channel();
+    await channel.assertQueue('jobs');
+    await send(channel, 'jobs', ['a']);
+    const held = await it.receive('audit', 'jobs');
+    await channel.deleteQueue('jobs');
+    await it.settle('audit', held);
+    await expect.poll(() => it.node.storage.topic('jobs'), POLL).toBeUndefined();
+    await it.run('topic restore jobs');
+    await expect.poll(() => it.node.storage.topic('jobs').annotations, POLL).not.toHaveProperty(['amqp.leftover']);
+  });
 
   test('is empty if it is declared again on a topic that has stayed', async () => {
     const it = await open();
