@@ -38,7 +38,7 @@ const withSite = (check) =>
   );
 
 describe('topic delete', () => {
-  test('counts the letters in TOPIC:dead that are pending or being retried, which `topic restore` leaves out', () =>
+  test('counts the letters in TOPIC:dead that are pending or being retried, and a copy gets those of its snapshot', () =>
     withSite(async ({ cli, run, fail, emptyJobs, dead }) => {
       await run('topic create jobs');
       await fail('jobs:dead', 'dropped', 'retried', 'pending', 'pending too');
@@ -50,10 +50,10 @@ describe('topic delete', () => {
       });
       await emptyJobs();
       const { out } = await cli('topic delete jobs');
-      expect(out).toMatch(/2 dead letters in jobs:dead, and 1 retried message.*`topic restore` does not bring/s);
+      expect(out).toMatch(/2 dead letters in jobs:dead, and 1 retried message.*`topic restore` brings back only/s);
       expect(out).not.toContain('No stored record');
       await run('topic restore jobs');
-      expect(await dead('jobs:dead')).toEqual([]);
+      expect(await dead('jobs:dead')).toMatchObject([{ history: { offset: 2 } }, { history: { offset: 3 } }]);
     }));
 
   test('takes --yes, like the other commands that delete records', () =>
