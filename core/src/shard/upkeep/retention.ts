@@ -68,9 +68,12 @@ export async function applyRetention(log: LogView): Promise<void> {
   const last = expired.at(-1);
   if (last === undefined) return;
   if (last.end > log.logStart || expired.length > 1 || !isPinned(pinsOn(log, 'unlink'), last)) {
+    const { turn } = log.store.head;
     await log.own();
     await keepInLog(log, visible(log, last.end), wall);
-    await dropRows(log, expired, Math.max(log.logStart, last.end), environment.tuning.deleteGraceMs);
+    // an undo may have brought back the records below these, with a longer retention
+    const head = () => (log.store.head.turn === turn ? {} : undefined);
+    await dropRows(log, expired, Math.max(log.logStart, last.end), environment.tuning.deleteGraceMs, undefined, head);
   }
   // its row has the producer state, from which erasure.ts makes a segment once the store has space
   const isSpent =
@@ -116,18 +119,22 @@ function visible({ rows, logStart }: LogView, end: number): SegmentRow[] {
   return rows.filter((row) => row.base < end && row.end > logStart);
 }
 
-/** Advances the log start and removes the rows below it from the chain, except those with a pin. */
+/**
+ * Advances the log start and removes the rows below it from the chain, except those with a pin.
+ * @param headOf further changes of the head, or undefined if nothing may be dropped any more
+ */
 async function dropRows(
   log: LogView,
   candidates: readonly SegmentRow[],
   logStart: number,
   graceMs: number,
   ownPins?: readonly Pin[],
-  headOf = (): Partial<HeadRow> => ({}),
+  headOf = (): Partial<HeadRow> | undefined => ({}),
 ): Promise<void> {
   const deleteAfter = Math.floor(deletionTime(log.environment.clock) + graceMs);
   await log.change(() => {
     const head = headOf();
+    if (head === undefined) return undefined;
     const pins = ownPins ?? [...pinsOn(log, 'unlink'), ...pinOfRemovals({ ...log.store.head, ...head })];
     // a merge may have replaced a candidate meanwhile; its replacement is dropped next time
     const rows = candidates.filter((row) => !isPinned(pins, row) && log.rows.includes(row));

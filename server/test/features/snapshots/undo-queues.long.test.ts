@@ -124,6 +124,29 @@ describe('an HTTP queue', () => {
   });
 });
 
+test('a round of the lowered retention that ends after the undo deletes nothing', async () => {
+  const it = await open();
+  await it.run('topic create jobs');
+  await it.publish('jobs', 'old');
+  await it.lowerRetention('jobs');
+  const { log } = shardOf(it.node, 'jobs');
+  const [reached, undone] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const own = log.own.bind(log);
+  vi.spyOn(log, 'own').mockImplementation(async () => {
+    const caller = new Error().stack.split('\n').find((line) => line.includes('core/src/shard/'));
+    if (!caller?.includes('applyRetention')) return await own();
+    reached.resolve();
+    await undone.promise;
+  });
+  await it.publish('jobs', 'new');
+  await reached.promise;
+  await it.run('topic restore jobs');
+  const change = vi.spyOn(log, 'change');
+  undone.resolve();
+  await expect.poll(() => change.mock.settledResults[0]?.type, POLL).toBe('fulfilled');
+  expect(await recordsOf(it.node, 'jobs')).toEqual(['0 old', '1 new']);
+});
+
 test('a share group continues where it was', async () => {
   const it = await open();
   await it.run('topic create jobs');
