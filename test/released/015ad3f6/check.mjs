@@ -23,7 +23,7 @@ const PARTS = {
     await opens(nodes, await expected('cluster'), promise, () => unpack('cluster'));
   },
   async snapshot(promise) {
-    const node = new Node('restored');
+    const node = Object.assign(new Node('restored'), { isRestored: true });
     await opens([node], await expected('single'), promise, async () => {
       await unpack('snapshot', node.home, '--strip-components=1');
       await node.cli('snapshot', 'verify', 'sample', '--dir', 'snapshots');

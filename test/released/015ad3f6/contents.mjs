@@ -516,7 +516,8 @@ export async function holds(node, expected, promise) {
     const [{ baseOffset }] = await transaction.send({ topic: 'orders', messages: [{ partition: 1, value: 'new' }] });
     await transaction.commit();
     await producer.disconnect();
-    assert.equal(baseOffset, '450');
+    // a restore leaves a gap
+    assert.match(baseOffset, node.isRestored ? /^\d{6,}$/ : /^450$/);
     await eventually(async () =>
       assert.equal(await node.kcat(['-C', '-t', 'orders', '-p', '1', '-o', '450', '-e']), 'new\n'),
     );
