@@ -254,6 +254,12 @@ export const SUITES: Readonly<Record<string, Part>> = {
     inputs: [...NODE, 'docs', 'test/clients/lag-monitors', 'test/clients/kafka-clients'],
     run: 'vitest run --project lag-monitors',
   },
+  resuming: {
+    what: 'Spark, Faust, Kafka Streams and Flink resume after each kind of restore',
+    needs: ['resuming'],
+    inputs: [...NODE, ...s3, 'test/clients/resuming'],
+    run: 'vitest run --project resuming',
+  },
   migrating: {
     what: 'the recipes in docs/reference/operations/migrating.md work with Apache Kafka and RabbitMQ',
     needs: ['kafka', 'kafka mirror-maker', 'rabbitmq', 'commands curl'],

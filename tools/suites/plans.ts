@@ -171,6 +171,7 @@ export const ALL: readonly Step[] = [
   { suite: 'mirror', minutes: 45 },
   { suite: 'zones', minutes: 10 },
   { suite: 'lag-monitors', minutes: 10 },
+  { suite: 'resuming', minutes: 30 },
   { suite: 'amqp-management', minutes: 8 },
   { suite: 'rabbit-hole', minutes: 8 },
   { suite: 'amqp-versions', minutes: 10 },
