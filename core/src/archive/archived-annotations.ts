@@ -6,9 +6,6 @@ import type { Topic } from '../topic.ts';
 /** Which topics have retained messages, which do not take their MQTT name, and which wait for their AMQP queue. */
 const RETAINED = /^(mqtt\.(retained|leaves-name)|queue\.created-for-dead-letters$|robust\.queue-name$)/;
 
-/** The annotations of a topic that does not have the MQTT name of the same spelling. */
-export const NO_MQTT_NAME = { 'mqtt.leaves-name': 'all' } as const;
-
 export function retainedAnnotations({ annotations = {} }: Pick<Topic, 'annotations'>): Topic['annotations'] {
   return Object.fromEntries(Object.entries(annotations).filter(([name]) => RETAINED.test(name)));
 }

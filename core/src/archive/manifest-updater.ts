@@ -36,7 +36,7 @@ export interface ManifestUpdaterOptions extends ManifestSource {
   wake?(): void;
   /** Requests the engine's maintenance, because it may now delete write-ahead objects. */
   released?(): void;
-  /** The ids of the segments that are stored only for an undo. No manifest lists them, so they must not wait for one. */
+  /** The segments that are stored only for an undo. No manifest lists them, so they must not wait for one. */
   keptForUndo?(): Iterable<string>;
 }
 

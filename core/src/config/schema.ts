@@ -240,7 +240,7 @@ export const CORE_SCHEMA: JsonSchema = {
       keepDeleted: {
         type: 'boolean',
         description:
-          'Unless false, archives and buckets keep deleted records for as long as scheduled snapshots need them, beyond storage.eraseWithinMs',
+          'Unless false, disks and stores keep deleted records for snapshots.keep, beyond storage.eraseWithinMs, so that `topic restore` can undo a mistake',
       },
     }),
     tables: TABLES_SCHEMA,

@@ -1,7 +1,7 @@
 /** Manifests, and the restore from an archive. Not public API. */
 
 export { manifestToRestore } from '../archive/appended-segments.ts';
-export { claimAnnotations, NO_MQTT_NAME } from '../archive/archived-annotations.ts';
+export { claimAnnotations } from '../archive/archived-annotations.ts';
 export { describeClusters } from '../archive/describe-clusters.ts';
 export { dryRunRestore } from '../archive/dry-run.ts';
 export { joinTiers, tierLookup } from '../archive/join-tiers.ts';
@@ -25,3 +25,4 @@ export { refuseHalfRestored } from '../archive/restore-marker.ts';
 export { SchemaCopies } from '../archive/schema-copies.ts';
 export type { Amount, ArchiveStatus, ShardArchiveStatus } from '../archive/status.ts';
 export { type OrphanObject, verifyArchive } from '../archive/verify.ts';
+export { NO_MQTT_NAME } from '../settings/mqtt-name.ts';

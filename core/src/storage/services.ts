@@ -17,6 +17,8 @@ export interface StorageServices {
   readonly fences: AppendFences;
   readonly keptSegments: KeptSegments;
   readonly keptTopics: Undo;
+  /** See `topics/last-reads.ts`. */
+  allowLastReads(topicId: string): Promise<void>;
   /** See `TopicChanges.releaseName`. */
   releaseName(name: string): Promise<void>;
   readonly restoreChecks: RestoreChecks;

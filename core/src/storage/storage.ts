@@ -46,6 +46,7 @@ import type { LogEnvironment } from '../shard/log-parts.ts';
 import type { Appended, StorageOptions } from '../shard/options.ts';
 import { offsetsWithGaps } from '../shard/read/reading.ts';
 import { LogShard } from '../shard/shard.ts';
+import { canUndo } from '../shard/upkeep/removals.ts';
 import { recordAllOn } from '../shard/write/acknowledged-end.ts';
 import { erasureDelayMs } from '../shard/write/segment-age.ts';
 import type { Shard, ShardOffsets } from '../shard.ts';
@@ -54,6 +55,7 @@ import { LossAcceptance } from '../topics/accept-losses.ts';
 import { TopicChanges, unknownTopic } from '../topics/changes.ts';
 import { droppedBytes } from '../topics/dropped-segments.ts';
 import { KeptSegments } from '../topics/kept-segments.ts';
+import { allowLastReads } from '../topics/last-reads.ts';
 import { ProducerIds } from '../topics/producer-ids.ts';
 import { refuseIfProtected } from '../topics/protection.ts';
 import { refuseRiskyStart } from '../topics/recorded-rules.ts';
@@ -199,6 +201,7 @@ class NodeStorage implements InternalStorage {
       fences,
       keptSegments: kept,
       keptTopics: new Undo(this.#environment, this.#table, kept),
+      allowLastReads: (id) => allowLastReads(this.#environment, id, this.#shards.logsOf(id)),
       releaseName: (name) => this.#changes.releaseName(name),
       restoreChecks: this.#manifests.checks,
       schemaCopies: this.#manifests.schemas,
@@ -331,6 +334,9 @@ class NodeStorage implements InternalStorage {
     if (topic === undefined) throw unknownTopic(name);
     refuseIfProtected(topic);
     const remove = async (): Promise<void> => {
+      const { keptTopics } = this.services;
+      const mayBeKept = !options?.isFinal && !options?.erase && canUndo(this.#environment, topic);
+      if (mayBeKept && (await keptTopics.isOn())) await keptTopics.beforeDeletion(topic);
       // during the wait, another request may have deleted the topic and a new one may have taken its name
       if (this.topic(name)?.id !== topic.id) throw unknownTopic(name);
       if (options?.ifUnchanged === true && this.topic(name) !== topic)

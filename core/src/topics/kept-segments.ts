@@ -70,7 +70,7 @@ export class KeptSegments {
     this.#loop = new Loop({ name: 'kept segments', intervalMs, clock, logger, round });
     metrics.gauge(
       'robust_backup_kept_bytes',
-      'Deleted records that stores keep for scheduled snapshots',
+      'Deleted records that disks and stores keep for an undo or for scheduled snapshots',
       () => this.totalBytes,
     );
   }

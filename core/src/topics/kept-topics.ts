@@ -6,9 +6,10 @@
  *             -> created again by a client: the shards continue at their ends -> undone
  *             -> created anew, too old, or erased: it moves to `deleting/`
  */
-import { NO_MQTT_NAME } from '../archive/archived-annotations.ts';
+
 import { type Expiry, expiresSooner, expiryOf, widest } from '../chain/removals.ts';
 import { getTopicHold } from '../settings/hold.ts';
+import { NO_MQTT_NAME } from '../settings/mqtt-name.ts';
 import type { TopicPolicy } from '../settings/policy.ts';
 import { alteredOverrides } from '../settings/retention-origin.ts';
 import { mergeOverrides } from '../settings/settings.ts';

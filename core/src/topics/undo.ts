@@ -31,6 +31,8 @@ export interface Kept {
 }
 
 export class Undo {
+  /** Runs before a deletion that can be undone. The server uses it to reach all nodes. */
+  beforeDeletion: (topic: Topic) => Promise<void> = async () => {};
   readonly #environment: ShardEnvironment;
   readonly #table: TopicTable;
   readonly #segments: KeptSegments;

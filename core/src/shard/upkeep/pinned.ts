@@ -11,7 +11,7 @@ import { type Action, isPinned, type Pin, type PinSource } from '../pins.ts';
 import { ShardState } from '../state/shard-state.ts';
 
 export const OPEN_TRANSACTION = 'an open transaction';
-const END_OF_UNDO = 'the end of snapshots.keep, until which `topic restore` can bring it back';
+const END_OF_UNDO = 'the end of the time in which `topic restore` can bring it back';
 /** The grace period while space is short. A read that takes longer looks up the chain again. */
 const SHORT_GRACE_MS = 1000;
 

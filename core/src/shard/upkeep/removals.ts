@@ -11,10 +11,10 @@ import type { LogView } from '../log-view.ts';
 import { keepInLog } from './keep.ts';
 import { rowsPastRetention } from './pinned.ts';
 
-/** Internal topics and mirrors follow something else, and records in memory would push those of other topics out. */
-export function canUndo({ engines }: Pick<ShardEnvironment, 'engines'>, topic: Topic): boolean {
+/** Internal topics and copies follow something else, and records in memory would push those of other topics out. */
+export function canUndo({ engines, originOf }: Pick<ShardEnvironment, 'engines' | 'originOf'>, topic: Topic): boolean {
   const isDurable = engines.get(topic.settings.engine)?.capabilities.durability !== 'none';
-  return isDurable && !topic.internal && topic.mirror === undefined;
+  return isDurable && !topic.internal && !originOf(topic).isCopy;
 }
 
 /** Call it before a trim. What a topic's only reader has finished is not kept. @returns the change of the head */

@@ -13,7 +13,7 @@ import { isSpareCopy } from './moved-segments.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
 import { unowedEnd } from './owed.ts';
 import { expiredRows, noteHolds, pinOfRemovals, pinsOn } from './pinned.ts';
-import { keepTrimmed } from './removals.ts';
+import { isBehind, keepTrimmed } from './removals.ts';
 
 /** Maximum rows changed per commit. */
 const MAX_ROWS = 100;
@@ -71,8 +71,8 @@ export async function applyRetention(log: LogView): Promise<void> {
     const { turn } = log.store.head;
     await log.own();
     await keepInLog(log, visible(log, last.end), wall);
-    // an undo may have brought back the records below these, with a longer retention
-    const head = () => (log.store.head.turn === turn ? {} : undefined);
+    // an undo may have brought back the records below these, and a lowered retention must be recorded first
+    const head = () => (log.store.head.turn === turn && !isBehind(log.store.head, log.topic) ? {} : undefined);
     await dropRows(log, expired, Math.max(log.logStart, last.end), environment.tuning.deleteGraceMs, undefined, head);
   }
   // its row has the producer state, from which erasure.ts makes a segment once the store has space

@@ -2,7 +2,7 @@
  * Decides what `topic restore` does. It undoes what can be undone, and otherwise makes a copy:
  *
  *     no option    the undo; else a copy of the deleted topic that has lost its name; else of the newest snapshot
- *     --as         a copy of the latest deleted topic; else of the last snapshot before the oldest removal, or the newest
+ *     --as         a copy of the latest deleted topic; else of the last snapshot before any removal
  *     --at         a copy of the newest snapshot up to that time
  */
 import { StorageError } from '../../runtime/errors.ts';

@@ -1,7 +1,8 @@
 /** The row of a topic that is restored into a running cluster. Pure. */
 
-import { claimAnnotations, NO_MQTT_NAME, retainedAnnotations } from '../../archive/archived-annotations.ts';
+import { claimAnnotations, retainedAnnotations } from '../../archive/archived-annotations.ts';
 import type { EngineInstance } from '../../engine/instance.ts';
+import { NO_MQTT_NAME } from '../../settings/mqtt-name.ts';
 import type { TopicPolicy } from '../../settings/policy.ts';
 import { withRetentionOrigin } from '../../settings/retention-origin.ts';
 import { mergeOverrides } from '../../settings/settings.ts';

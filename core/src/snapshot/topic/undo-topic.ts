@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { isStorageError, StorageError } from '../../runtime/errors.ts';
 import { SETTING_PATHS, valueAt } from '../../settings/settings.ts';
 import type { InternalStorage } from '../../storage/interface.ts';
+import { untilSealed } from '../../topics/deleted-topics.ts';
 import { checkShardLimit } from '../../topics/shard-limit.ts';
 import { topicOf } from '../../topics/table.ts';
 import type { Kept } from '../../topics/undo.ts';
@@ -16,6 +17,8 @@ export async function undoTopic(storage: InternalStorage, kept: Kept, isDryRun =
   if (kept.state === 'deleted') {
     const existing = [...storage.topics()].reduce((sum, topic) => sum + (topic.internal ? 0 : topic.shards), 0);
     checkShardLimit(existing, shards, environment.tuning.maxShards);
+    // only a sealed segment's records can be counted
+    await untilSealed(environment, id);
   }
   const { topic, mutation } = services.keptTopics.plan(kept);
   const { records, bytes } = await services.keptTopics.amountOf(kept);

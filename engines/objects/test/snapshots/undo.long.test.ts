@@ -237,10 +237,9 @@ test.each([1, 3])('on %i nodes, a crash at any step loses no acknowledged record
     victim.process.callsLeft = calls;
     const steps = async () => {
       await storage.deleteTopic('orders');
-      const topic = await storage.createTopic('orders', { continues: true });
-      await storage
-        .shard(topic, 0)
-        .append([encodeBatch([{ timestamp: 1, key: Buffer.from(`between ${calls}`), value: Buffer.alloc(9) }])]);
+      await storage.createTopic('orders', { continues: true });
+      // on the owner, because a call to a killed node never ends here
+      await world.append('orders', `between ${calls}`);
       written.push(`between ${calls}`);
       await backup.restores(victim).start({ topic: 'orders' });
     };

@@ -27,12 +27,12 @@ export class Undo {
     if (kind === 'trim') this.#trimmedAt.set(topic.id, now);
     const { takenAt = 0, staleShards } = (await backup.row())?.newest ?? {};
     if (isRoutine || !faults.isCalm || staleShards > 0 || wall - takenAt > HOUR) return;
-    const expected = topic.shards.map((shard) =>
-      retained(shard).filter(({ ackedAt }) => wall - now + ackedAt < takenAt),
-    );
+    // the cluster keeps a deleted topic up to its last record
+    const until = kind === 'deletion' ? Number.POSITIVE_INFINITY : takenAt;
+    const expected = topic.shards.map((shard) => retained(shard).filter(({ ackedAt }) => wall - now + ackedAt < until));
     const dueAt = now + cluster.random.next() * MAX_DELAY_MS;
-    const { name, settings } = topic;
-    this.#pending.push({ name, kind, takenAt, expected, dueAt, hasEffect, retentionMs: settings.retention.ms });
+    const { id, name, settings } = topic;
+    this.#pending.push({ id, name, kind, takenAt, expected, dueAt, hasEffect, retentionMs: settings.retention.ms });
   }
 
   async step(): Promise<void> {
@@ -46,11 +46,13 @@ export class Undo {
       await this.#restore(mistake).catch((error) => this.violations.push(`undo: ${mistake.name}: ${error.stack}`));
   }
 
-  async #restore({ name, kind, takenAt, expected, retentionMs }): Promise<void> {
+  async #restore({ id, name, kind, takenAt, expected, retentionMs }): Promise<void> {
     const { cluster, backup, ledger, say } = this.#world;
     const { clock } = cluster;
-    const { state, error, from, notes } = await backup.restoreTopic(name, { as: 'undone', at: takenAt });
-    say(`the ${kind} of ${name} is undone from ${from.snapshot}`);
+    const { state, error, from, notes } = await (kind === 'deletion'
+      ? backup.restoreTopic(id, { as: 'undone' })
+      : backup.restoreTopic(name, { as: 'undone', at: takenAt }));
+    say(`the ${kind} of ${name} is undone from ${from.snapshot ?? 'its shards'}`);
     if (state !== 'done') throw new Error(error.message);
     for (const [index, entries] of expected.entries()) {
       const found = new Set(await clock.run(readAll(cluster.shard('undone', index).shard)));

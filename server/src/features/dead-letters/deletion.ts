@@ -30,7 +30,7 @@ export function lettersInDeletion(context: AdminContext): TopicExtension {
       const topic = storage().topic(name);
       if (!parseSwitch('dropRetried', query.dropRetried) && topic !== undefined) await refuseRetried(context, topic);
       const response = await next();
-      // after a deletion through another protocol, and once an undo is no longer possible, the queues' cleanup does this
+      // after a deletion through another protocol, and once no undo is possible, the queues' cleanup does this
       if (topic !== undefined && !storage().keptTopic(topic.id))
         await deleteLetters(context, letterTopicOf(topic), parseSwitch('erase', query.erase));
       return response;

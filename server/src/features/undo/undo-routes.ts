@@ -60,13 +60,22 @@ export const feature: NodeFeature = (app, context, parts) => {
   restoreRoutes(app, context, restores);
   previewRoutes(app, context);
   context.topicExtensions.push(erasing(context));
+  context.reports.serve(context, { lastReads });
   parts.featureSteps.push({
     prepare: () => parts.shutdown.addStorageClient('topic restores', async () => stopping.abort()),
     async start() {
+      // a node that does not answer must not keep a topic from being deleted
+      context.storage().services.keptTopics.beforeDeletion = async ({ id }) =>
+        void (await context.reports.all(lastReads, id));
       if (context.services.get(NodeSnapshots).hasLocation) void (await restores()).run();
     },
   });
 };
+
+async function lastReads(context: AdminContext, topicId: string): Promise<boolean> {
+  await context.storage().services.allowLastReads(topicId);
+  return true;
+}
 
 /** They need the same permission as a snapshot, because they read records that no access rule covers any more. */
 function restoreRoutes(app: FastifyInstance, { clock }: AdminContext, restores: () => Promise<TopicRestores>): void {

@@ -87,9 +87,7 @@ test.each(['local', 'journal', 'memory'])(
     const [, line] = /: robust-server (topic restore .*)/.exec(await run(node, 'topic delete orders'));
     const [state, source] = engine === 'memory' ? ['snapshot', 'from snapshot'] : ['deleted', 'at its offsets'];
     expect((await api(node, 'GET /api/v1/deleted-topics')).body.topics).toMatchObject([{ name: 'orders', state }]);
-    await expect
-      .poll(() => run(node, `${line} --dry-run`), POLL)
-      .toMatch(new RegExp(`could be restored ${source}.*: up to 3 records`));
+    expect(await run(node, `${line} --dry-run`)).toMatch(new RegExp(`could be restored ${source}.*: up to 3 records`));
     expect(node.storage.topic('orders')).toBeUndefined();
     expect((await run(node, line)).includes('Not restored: records and changes from after')).toBe(engine === 'memory');
     expect(await recordsOf(node, 'orders')).toEqual(RECORDS);
@@ -197,6 +195,25 @@ test('with manual snapshots only, a restore takes the newest, and names it', asy
   expect(await run(node, 'topic restore orders')).toMatch(/from snapshot empty of .*: 0 records/);
   await run(node, `topic restore orders --at ${at} --as before`);
   expect(await recordsOf(node, 'before')).toEqual(RECORDS);
+});
+
+test('a reader without a backlog gets every acknowledged record before the deletion', async () => {
+  const { node } = await backedUp();
+  const shard = node.storage.shard(node.storage.topic('orders'), 0);
+  let [acknowledged, position] = [0, 0];
+  const repeat = async (step) => {
+    for (;;) await step();
+  };
+  const producing = repeat(async () => {
+    ({ next: acknowledged } = await shard.append([encodeBatch([{ timestamp: 1, key: null, value: null }])]));
+  }).catch(({ retryable }) => retryable);
+  const reading = repeat(async () => {
+    ({ next: position } = await shard.read(position, { maxBytes: 1 << 20, maxWaitMs: 60_000 }));
+    await new Promise((resolve) => setTimeout(resolve, 50));
+  }).catch(({ code }) => code);
+  await expect.poll(() => position, POLL).toBeGreaterThan(20);
+  await run(node, 'topic delete orders');
+  expect([await producing, await reading, position]).toEqual([true, 'TOPIC_UNKNOWN', acknowledged]);
 });
 
 test('the command lists what can be brought back, and restores several topics', async () => {
@@ -368,7 +385,7 @@ test("an AMQP queue's messages come back once it is declared again", async () =>
   await channel.assertQueue('jobs');
   for (const body of ['a', 'b']) channel.sendToQueue('jobs', Buffer.from(body), { persistent: true });
   await channel.waitForConfirms();
-  await nextSnapshot(node);
+  const { takenAt } = await nextSnapshot(node);
   const queue = { kind: 'amqp', name: 'jobs', vhost: '/', validateOnly: true };
   expect((await api(node, 'POST /api/v1/backlogs/purge', queue)).body).toEqual({
     purged: 2,
@@ -376,8 +393,10 @@ test("an AMQP queue's messages come back once it is declared again", async () =>
   });
   expect(await channel.deleteQueue('jobs')).toEqual({ messageCount: 2 });
   await expect.poll(() => node.storage.topic('jobs'), POLL).toBeUndefined();
-  expect(await run(node, 'topic restore jobs')).toContain('Not restored: the definition of');
-  await run(node, 'topic restore jobs --as copy');
+  for (const as of ['jobs', 'copy'])
+    expect(await run(node, `topic restore jobs --at ${takenAt} --as ${as}`)).toContain(
+      'Not restored: the definition of',
+    );
   for (const name of ['jobs', 'copy']) expect(await channel.assertQueue(name)).toMatchObject({ messageCount: 2 });
   expect(`${(await channel.get('jobs')).content}`).toBe('a');
 });
