@@ -435,7 +435,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
     run: 'node test/faults/backup/run.ts',
   },
   undo: {
-    what: 'deleted topics are restored on three nodes with MinIO, under a running Java consumer group',
+    what: 'mistakes are undone on three nodes with MinIO, under Java, MQTT and AMQP clients that never stop',
     needs: ['kafka-clients', 's3-servers minio'],
     inputs: [...NODE, ...s3, 'test/faults/backup', 'test/clients/kafka-clients'],
     run: 'node test/faults/backup/undo.ts',

@@ -1,10 +1,10 @@
 /**
- * `npm run bench -- topic-restore [--only size|disk|bucket|month]`. Each part has its peer in the same run.
+ * `npm run bench -- topic-restore [--only size|undo-disk|undo-bucket|disk|bucket|month]`. Each part has its peer in the same run.
  *
  * - Size, `[--mib 25]`: a bucket topic in MinIO is deleted and restored, and then one with ten times as much.
- * - Disk and bucket, `[--copy-mib 200]`: another topic gets 500 records a second, before and while a topic is restored
- *   again and again. On the node's disk, that copies every record. With `--every 10s`, snapshots back up the copies
- *   meanwhile.
+ * - Disk and bucket, `[--copy-mib 200]`: another topic gets 500 records a second, before and while a topic is deleted
+ *   and the deletion undone, or while it is copied, again and again. On the node's disk, a copy writes every record.
+ *   With `--every 10s`, snapshots back up the copies meanwhile.
  * - Month: a simulated node with a steady load and scheduled snapshots, with and without `snapshots.keepDeleted`.
  */
 import assert from 'node:assert/strict';
@@ -49,8 +49,10 @@ const meter = createServer((incoming, outgoing) => {
 try {
   for (const [name, run] of Object.entries({
     size,
-    disk: () => latency('local'),
-    bucket: () => latency('latency-bucket'),
+    'undo-disk': () => latency('undo-disk', undo),
+    'undo-bucket': () => latency('undo-bucket', undo),
+    disk: () => latency('disk', copy),
+    bucket: () => latency('bucket', copy),
     month,
   }))
     if ((flags.only ?? name) === name) await run();
@@ -81,9 +83,20 @@ async function size(): Promise<void> {
   report('requests with ten times the records', tenfold.requests / once.requests, 2);
 }
 
-function latency(engine: string): Promise<void> {
+async function undo(node: ServerProcess): Promise<void> {
+  await api(node, 'DELETE', '/api/v1/topics/orders');
+  const { isUndo } = JSON.parse(await api(node, 'POST', '/api/v1/topic-restores', { topic: 'orders' }));
+  assert(isUndo, 'the deletion was not undone');
+}
+
+function copy(node: ServerProcess, number: number): Promise<unknown> {
+  return restore(node, `copy-${number}`);
+}
+
+function latency(part: string, step: typeof copy): Promise<void> {
+  const engine = part.endsWith('disk') ? 'local' : `latency-${part}`;
   return withTopic(
-    `latency-${engine === 'local' ? 'disk' : 'bucket'}`,
+    `latency-${part}`,
     `engine: ${engine}, segment: {bytes: 8MiB, ms: 2s}`,
     Number(flags['copy-mib']),
     async (node, wire) => {
@@ -93,13 +106,13 @@ function latency(engine: string): Promise<void> {
       const before = await measure();
       let [isMeasuring, restores] = [true, 0];
       const restoring = (async () => {
-        while (isMeasuring) await restore(node, `copy-${restores++}`).then(() => sleep(500));
+        while (isMeasuring) await step(node, restores++).then(() => sleep(500));
       })();
       const during = await measure();
       isMeasuring = false;
       await restoring;
       console.table({ before, during }, ['p50Ms', 'p99Ms']);
-      report(`produce p99 during ${restores} restores on ${engine}`, during.p99Ms / before.p99Ms, 1.5);
+      report(`produce p99 during ${restores} restores, ${part}`, during.p99Ms / before.p99Ms, 1.5);
     },
     flags.every,
   );

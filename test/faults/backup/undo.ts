@@ -1,21 +1,39 @@
 /**
- * `npm test -- undo`: on three nodes with MinIO, a topic of each engine is deleted and restored under a running Java
- * consumer group. One node is killed in between. The nodes' logs are kept in `.cache/undo`.
+ * `npm test -- undo [TOPIC...]`: on three nodes with MinIO, each kind of topic is deleted and has its retention lowered,
+ * and both are undone, under clients that never stop. The nodes' logs are kept in `.cache/undo`.
  */
 import assert from 'node:assert/strict';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { startJava } from '../../clients/kafka-clients/clients.ts';
-import type { Program } from '../../clients/kafka-clients/program.ts';
 import { ClusterNodes } from '../../support/cluster-nodes.ts';
 import { startMinio } from '../../support/servers/s3-server.ts';
 import { until } from '../../support/wait.ts';
+import { amqpClients, type Clients, javaClients, mqttClients } from './undo-clients.ts';
 
-const TOPICS = {
-  journal: { protocol: 'classic', flags: [] },
-  bucket: { protocol: 'consumer', flags: ['--engine', 'lake', '--segment-time', '2s'] },
-  archived: { protocol: 'classic', flags: ['--archive-to', 'lake', '--archive-within', '5s'] },
+interface Kind {
+  /** Of `topic create`, unless a client creates the topic. */
+  readonly flags?: readonly string[];
+  /** The messages that a reader holds when its queue is deleted. Their acknowledgement comes too late. */
+  readonly inFlight?: number;
+  start(topic: string): Promise<Clients>;
+}
+
+const KINDS: Record<string, Kind> = {
+  journal: { flags: [], start: (topic) => javaClients(nodes, topic, 'classic') },
+  local: { flags: ['--engine', 'local'], start: (topic) => javaClients(nodes, topic, 'consumer') },
+  bucket: { flags: ['--engine', 'lake'], start: (topic) => javaClients(nodes, topic, 'consumer') },
+  archived: {
+    flags: ['--archive-to', 'lake', '--archive-within', '5s'],
+    start: (topic) => javaClients(nodes, topic, 'classic'),
+  },
+  devices: { start: (topic) => mqttClients(nodes, topic) },
+  jobs: { inFlight: 1, start: (topic) => amqpClients(nodes, topic) },
 };
+/** How long each mistake goes unnoticed. */
+const UNNOTICED_MS = 8000;
+
 const folder = join(import.meta.dirname, '../../../.cache/undo');
 await rm(folder, { recursive: true, force: true });
 await mkdir(folder, { recursive: true });
@@ -24,64 +42,66 @@ const { endpoint, region, accessKeyId, secretAccessKey } = minio;
 const bucketOf = (bucket: string) => ({ use: 's3', bucket, endpoint, region, accessKeyId, secretAccessKey });
 const sets = [
   ...['backup', 'lake'].map((name) => `engines.${name}=${JSON.stringify(bucketOf(name))}`),
-  'snapshots={engine: backup, every: 3s, keep: 7d}',
+  'snapshots={engine: backup, every: 1m, keep: 7d}',
   'storage={maintenanceIntervalMs: 1s, manifestIntervalMs: 2s}',
-  // otherwise the consumer would create the deleted topic again
-  'autoCreateTopics=false',
+  'brokers.mqtt.mappings=[{match: "devices/#", topic: devices, shards: 3}]',
 ];
-const nodes = new ClusterNodes({ folder, sets, startMs: 180_000 });
-const programs: Program[] = [];
+const nodes = new ClusterNodes({ folder, sets, amqp: true, startMs: 180_000 });
+const wanted = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(KINDS);
 try {
   for (const bucket of ['backup', 'lake']) await minio.createBucket(bucket);
   await nodes.begin();
-  for (const [topic, options] of Object.entries(TOPICS)) await undoDeletion(topic, options);
+  for (const topic of wanted) await undoMistakes(topic, KINDS[topic]);
   console.log('passed');
 } finally {
-  await Promise.all(programs.map((program) => program.end()));
   await Promise.all([nodes.close(), minio.stop()]);
 }
 
-async function undoDeletion(topic: string, { protocol, flags }: { protocol: string; flags: string[] }): Promise<void> {
-  const brokers = nodes.ids.map((id) => `127.0.0.1:${nodes.portsOf(id).kafka}`).join();
-  const [member, other] = [startJava(brokers), startJava(brokers)];
-  programs.push(member, other);
-  const send = async (prefix: string): Promise<string[]> => {
-    const values = Array.from({ length: 300 }, (_, at) => `${prefix}${at}`);
-    await other.do('produce', { topic, values, codec: 'none', idempotent: true });
-    await other.do('transact', { topic, values: [`${prefix}-committed`, 'aborted'] });
-    return [...values, `${prefix}-committed`];
-  };
-  await nodes.command(1, 'topic', 'create', topic, '--shards', '3', ...flags);
-  await member.do('join', { group: topic, topic, protocol });
-  const consumed = await send('consumed');
-  await expectValues(member, consumed);
-  const waiting = await send('waiting');
-  const sentAt = Date.now();
-  await until('a snapshot', async () => {
-    const metrics = await nodes.admin(1, 'GET', '/metrics');
-    // by then, the manifest lists the segments, and the snapshot leaves them to the bucket
-    return 1000 * Number(/^robust_snapshot_last_timestamp_seconds\S* (\S+)/m.exec(metrics)?.[1]) > sentAt + 12_000;
-  });
-  assert.match(await nodes.command(1, 'topic', 'delete', topic), /A snapshot can bring them back/);
-  await nodes.node(3).kill();
-  // it may still have fetched records, and cannot commit them
-  const early = await member.do('read', { ms: 3000 }).catch(() => []);
-  console.log(await nodes.command(2, 'topic', 'restore', topic));
-  await nodes.start(3);
-  await nodes.allUp();
-  const later = await send('later');
-  await expectValues(member, [...waiting, ...later], early);
-  await other.do('join', { group: `${topic}-new`, topic, protocol });
-  await expectValues(other, [...consumed, ...waiting, ...later]);
-  console.log(`${topic}: the group has continued from its position, and a new one has read everything\n`);
-  await Promise.all([member.end(), other.end()]);
+async function undoMistakes(topic: string, { flags, inFlight = 0, start }: Kind): Promise<void> {
+  if (flags) await nodes.command(1, 'topic', 'create', topic, '--shards', '3', ...flags);
+  const clients = await start(topic);
+  try {
+    await until('the first messages', async () => (await clients.report()).read.length > 30);
+    const lower = ['alter', topic, '--retention', '3s', '--segment-time', '1s', '--yes'];
+    for (const mistake of [['delete', topic], lower]) {
+      await nodes.command(1, 'topic', ...mistake);
+      await sleep(UNNOTICED_MS);
+      console.log((await nodes.command(2, 'topic', 'restore', topic)).trim());
+      await expectAllRead(clients, (await clients.report()).acknowledged.length + 100, inFlight);
+    }
+    const { acknowledged, errors } = await clients.report();
+    if (flags) await expectStored(topic, [...acknowledged]);
+    console.log(
+      `${topic}: ${acknowledged.length} acknowledged and read; errors: ${[...new Set(errors)].join('; ') || 'none'}\n`,
+    );
+  } finally {
+    await clients.end();
+  }
 }
 
-async function expectValues(program: Program, expected: string[], before: unknown = []): Promise<void> {
-  const got = new Set(before as string[]);
-  await until(`${expected.length} values`, async () => {
-    for (const value of (await program.do('read', { ms: 500 })) as string[]) got.add(value);
-    return expected.every((value) => got.has(value)) || `${got.size}\n${program.log}`;
+async function expectAllRead(clients: Clients, count: number, inFlight: number): Promise<void> {
+  await until(`${count} acknowledged messages to be read`, async () => {
+    const { acknowledged, read, errors } = await clients.report();
+    const missing = new Set(acknowledged.slice(0, count)).difference(new Set(read));
+    const state = `${acknowledged.length} acknowledged; missing ${[...missing]}; errors ${[...new Set(errors)]}`;
+    return (acknowledged.length >= count && missing.size === 0) || state;
   });
-  assert.deepEqual([...got].sort(), expected.toSorted());
+  const { read } = await clients.report();
+  const again = read.length - new Set(read).size;
+  assert(again <= inFlight, `${again} messages were delivered again`);
+}
+
+/** A new group reads the whole topic. */
+async function expectStored(topic: string, expected: readonly string[]): Promise<void> {
+  const reader = startJava(`127.0.0.1:${nodes.portsOf(3).kafka}`);
+  const missing = new Set(expected);
+  try {
+    await reader.do('join', { group: `${topic}-new`, topic, protocol: 'consumer' });
+    await until('a new group to read everything', async () => {
+      for (const value of (await reader.do('read', { ms: 500 })) as string[]) missing.delete(value);
+      return missing.size === 0 || `${missing.size} are missing`;
+    });
+  } finally {
+    await reader.end();
+  }
 }

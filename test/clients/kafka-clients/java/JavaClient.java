@@ -36,6 +36,7 @@ public final class JavaClient {
   private final List<String> got = new ArrayList<>();
   private KafkaConsumer<String, String> consumer;
   private ShareMember sharing;
+  private SteadyClients steady;
 
   private JavaClient(String[] words) {
     this.broker = words.length == 2 ? Map.of("bootstrap.servers", words[1]) : secured(words);
@@ -103,6 +104,11 @@ public final class JavaClient {
         return admin.deleteRecords(Map.of(new TopicPartition(topic, 0), records)).all().get();
       case "groups":
         return admin.listGroups().all().get().stream().map(GroupListing::groupId).toList();
+      case "steady":
+        steady = new SteadyClients(broker, topic, words.get("protocol").asText());
+        return null;
+      case "report":
+        return steady.report();
       case "share":
         sharing = new ShareMember(broker, words);
         return ProcessHandle.current().pid();
