@@ -282,6 +282,7 @@ export class MqttBroker implements Broker {
     };
     try {
       ctx.authenticator.onChange(() => void broker.#recheckPermissions());
+      await broker.#feed.loadKeptTopics();
       await broker.#bridges.start(broker.#services, broker.#readers);
       broker.#listeners = await openListeners({
         protocol: PROTOCOL,

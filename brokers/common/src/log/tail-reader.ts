@@ -7,11 +7,12 @@ import {
   type StoredRecord,
 } from '@robustmq/core';
 import { peekAtOwner } from '@robustmq/core/internal/cluster';
-import { Pace, settlesWithin } from '@robustmq/core/internal/runtime';
+import { Condition, Pace, settlesWithin } from '@robustmq/core/internal/runtime';
 import { isOpeningHere } from '@robustmq/core/internal/shard';
 import { ShardOutage } from '../retry-until.ts';
 import { startOfEpoch } from './epoch-start.ts';
 import { followShard, LONG_POLL } from './follow-shard.ts';
+import { firstOffsetAfter, isOfDeletedTopic } from './kept-shards.ts';
 import type { OnOmitted } from './omissions.ts';
 import { RecordReader, sliceEnd } from './records-in.ts';
 
@@ -30,6 +31,8 @@ export interface TailReaderOptions {
   readonly records: (tail: TailReader, records: readonly StoredRecord[], next: number) => void;
   /** Called once, before any record, when the tail's first offset is known. */
   readonly began?: (tail: TailReader) => void;
+  /** Sleep while the topic is deleted, instead of retrying. The owner must call {@link TailReader.topicReturned}. */
+  readonly waitsForUndo?: boolean;
   /** Called before the position jumps to `next`, because retention has removed the records in between. */
   readonly skipping?: (tail: TailReader, next: number) => void;
 }
@@ -60,6 +63,9 @@ export class TailReader {
   #first: number | undefined;
   /** Where to begin instead of at the end, because subscribers did not wait for the shard. */
   #startEpoch: number | undefined;
+  /** The time of the deletion, if the reader was to begin while its topic was deleted. */
+  #startsAfter: number | undefined;
+  readonly #topicChanged = new Condition();
   #failing = false;
   /** The first offset of a transaction that stayed open longer than a caller waited. */
   #stalledAt = -1;
@@ -86,6 +92,11 @@ export class TailReader {
   /** {@link position} is meaningless until this is true. */
   get hasBegun(): boolean {
     return this.#first !== undefined;
+  }
+
+  /** Until the reader has begun: the wall time after which its records were written, if the topic was deleted. */
+  get startsAfter(): number | undefined {
+    return this.hasBegun ? undefined : (this.shard.topic.undo?.deletedAt ?? this.#startsAfter);
   }
 
   /** The shard is unreadable, and another node is expected to take it over shortly. */
@@ -150,8 +161,18 @@ export class TailReader {
     return new Promise((resolve) => this.#waiting.push({ until, resolve }));
   }
 
+  /** Resolves when the topic is not deleted, or the reader has stopped. */
+  untilTopicExists(): Promise<void> {
+    return this.#topicChanged.until(() => this.stopped || !isOfDeletedTopic(this.shard));
+  }
+
+  topicReturned(): void {
+    this.#topicChanged.notifyAll();
+  }
+
   stop(): void {
     this.#stop.abort();
+    this.#topicChanged.notifyAll();
     this.#wake(true);
   }
 
@@ -161,6 +182,7 @@ export class TailReader {
     const began = clock.monotonic();
     return followShard(this.shard, 0, world, {
       read: async () => {
+        if (this.#options.waitsForUndo === true && isOfDeletedTopic(this.shard)) await this.#sleep(started);
         if (!this.hasBegun) this.#begin(start === 'end' ? await this.#findEnd() : start);
         started();
         return this.shard.read(this.#position, { ...LONG_POLL, maxBytes: readBytes, signal: world.signal });
@@ -196,7 +218,18 @@ export class TailReader {
     });
   }
 
+  async #sleep(started: () => void): Promise<void> {
+    this.#startsAfter ??= this.startsAfter;
+    this.#failing = true;
+    started();
+    this.#wake(true);
+    await this.untilTopicExists();
+    this.#stop.signal.throwIfAborted();
+    this.#failing = false;
+  }
+
   async #findEnd(): Promise<number> {
+    if (this.#startsAfter !== undefined) return await firstOffsetAfter(this.shard, this.#startsAfter);
     const { lastStable } = await this.shard.offsets();
     if (this.#startEpoch === undefined) return lastStable;
     return Math.min(lastStable, await startOfEpoch(this.shard, this.#startEpoch));
@@ -206,6 +239,7 @@ export class TailReader {
     this.#first = first;
     this.#position = first;
     if (!this.stopped) this.#options.began?.(this);
+    this.#wake(false);
   }
 
   /** Delivers in pieces and yields between them, because each record may have hundreds of subscribers. */

@@ -1,3 +1,4 @@
+import { isOfDeletedTopic } from '@robustmq/broker-common/internal/log';
 import type { Shard, StorageAdapter } from '@robustmq/core';
 import { isHeldTopic, lagFrom } from '@robustmq/core/internal/broker';
 import { shardAt } from '../session/persistent-session.ts';
@@ -41,7 +42,7 @@ export class Backlog {
     const found = new Map<Shard, number>();
     for (const place of places) {
       const shard = shardAt(this.#storage, place);
-      if (shard !== undefined && !isHeldTopic(shard.topic.name))
+      if (shard !== undefined && !isOfDeletedTopic(shard) && !isHeldTopic(shard.topic.name))
         found.set(shard, Math.min(place[2], found.get(shard) ?? place[2]));
     }
     return found;

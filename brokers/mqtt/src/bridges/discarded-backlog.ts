@@ -1,6 +1,6 @@
 /** Counts the backlog that a bridge gives up because its rules were edited. */
 
-import { RecordReader, readSkippingTrimmed } from '@robustmq/broker-common/internal/log';
+import { isOfDeletedTopic, RecordReader, readSkippingTrimmed } from '@robustmq/broker-common/internal/log';
 import { fromRecord, type TopicMapping } from '@robustmq/broker-common/internal/mqtt';
 import { filterCovers } from '@robustmq/broker-common/internal/topics';
 import type { BrokerContext, Shard, StoredRecord } from '@robustmq/core';
@@ -58,7 +58,9 @@ export async function countDiscarded(backlog: StoredBacklog, configured: Filters
     [...next, ...newer],
     async (place) => {
       const shard = shardAt(ctx.storage, place);
-      return shard === undefined ? [] : [{ shard, from: place[2], to: (await shard.offsets()).lastStable }];
+      return shard === undefined || isOfDeletedTopic(shard)
+        ? []
+        : [{ shard, from: place[2], to: (await shard.offsets()).lastStable }];
     },
     MAX_CONCURRENT_LOOKUPS,
   );

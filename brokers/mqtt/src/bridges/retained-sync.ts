@@ -1,3 +1,4 @@
+import { isOfDeletedTopic } from '@robustmq/broker-common/internal/log';
 import type { Message } from '@robustmq/broker-common/internal/mqtt';
 import type { Shard } from '@robustmq/core';
 import { Pace, sleep } from '@robustmq/core/internal/runtime';
@@ -140,7 +141,8 @@ export class RetainedSync {
   async #backlogSent(): Promise<void> {
     const { local, relay, storage } = this.#options;
     const ends = new Map<Shard | undefined, number>();
-    for (const shard of local.unread().keys()) ends.set(shard, (await shard.offsets()).lastStable);
+    for (const shard of local.unread().keys())
+      if (!isOfDeletedTopic(shard)) ends.set(shard, (await shard.offsets()).lastStable);
     const isQueued = (): boolean => {
       const { next, retainedOwed } = local.positions();
       return retainedOwed !== undefined || next.some((place) => place[2] < (ends.get(shardAt(storage, place)) ?? 0));

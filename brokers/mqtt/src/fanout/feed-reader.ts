@@ -97,7 +97,7 @@ export class FeedReader {
 
   /** Returns `undefined` if the record no longer exists. @throws if it is temporarily unreadable */
   async recordAt(shard: Shard, offset: number): Promise<FeedRecord | undefined> {
-    const { logger } = this.#options;
+    const { logger, storage } = this.#options;
     try {
       const record = this.#recent.record(shard, offset) ?? (await this.#readAt(shard, offset));
       const known = record && fromRecord(shard.topic, record, this.#options.mapping.at(shard, offset));
@@ -105,8 +105,9 @@ export class FeedReader {
       const message = withExpiry(known.message, record, shard.topic.settings);
       return { offset, message, client: known.client, stored: record };
     } catch (err) {
-      // an unavailable store or a stopping node does not mean that the record is gone
-      if (isStorageError(err) && (err.retryable || this.#signal.aborted)) throw err;
+      // an unavailable store, a stopping node or a deletion that can be undone does not mean that the record is gone
+      const isKept = storage.keptTopic(shard.topic.id) !== undefined;
+      if (isStorageError(err) && (err.retryable || isKept || this.#signal.aborted)) throw err;
       logger.debug(
         { err, topic: shard.topic.name, shard: shard.index, offset },
         'cannot reread a message for redelivery',

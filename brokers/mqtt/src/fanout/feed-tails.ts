@@ -1,6 +1,6 @@
 import { omissionsIn, shardKey, TailReader, type TailStart } from '@robustmq/broker-common/internal/log';
 import { hasWildcard } from '@robustmq/broker-common/internal/topics';
-import type { Shard, StoredRecord, Topic, TopicEvent } from '@robustmq/core';
+import type { Shard, StoredRecord, Timer, Topic, TopicEvent } from '@robustmq/core';
 import { firstNewOffset } from '@robustmq/core/internal/topics';
 import type { LiveFeedOptions } from './live-feed-options.ts';
 
@@ -9,6 +9,8 @@ import type { LiveFeedOptions } from './live-feed-options.ts';
  * which would be slow for a wildcard over thousands of topics.
  */
 const MAX_SHARED_TAILS = 64;
+/** No event says that a kept topic is gone for good, so this is checked at intervals. */
+const KEPT_CHECK_MS = 60_000;
 
 interface TailEntry {
   readonly id: string;
@@ -26,7 +28,10 @@ export interface TailEvents {
   stopped(tail: TailReader): void;
 }
 
-/** The tail readers of a live feed, one per shard. A reader runs while a subscribed filter may match its shard. */
+/**
+ * The tail readers of a live feed, one per shard. A reader runs while a subscribed filter may match its shard. That
+ * includes the shards of deleted topics that are kept for an undo, so that subscribers keep their positions there.
+ */
 export class FeedTails {
   readonly #options: LiveFeedOptions;
   readonly #events: TailEvents;
@@ -38,6 +43,9 @@ export class FeedTails {
   readonly #tails = new Map<string, TailEntry>();
   /** The last known shard count of each topic, by topic id. */
   readonly #shardCounts = new Map<string, number>();
+  /** The deleted topics that are kept, by name. */
+  readonly #kept = new Map<string, Topic>();
+  #keptTimer: Timer | undefined;
 
   constructor(options: LiveFeedOptions, events: TailEvents) {
     this.#options = options;
@@ -90,24 +98,55 @@ export class FeedTails {
 
   /** Existing subscriptions read new topics and added shards from the beginning. */
   onTopic({ type, topic }: TopicEvent): void {
+    const kept = this.#kept.get(topic.name);
+    if (kept !== undefined && kept.id !== topic.id) this.#forgetIfGone(kept);
+    if (type === 'deleted') {
+      if (!this.#forgetIfGone(topic)) this.keep(topic);
+      return;
+    }
+    if (kept?.id === topic.id) this.#kept.delete(topic.name);
+    for (let index = 0; index < topic.shards; index++) this.#tails.get(`${topic.id}/${index}`)?.reader.topicReturned();
     const known = this.#shardCounts.get(topic.id);
-    if (type === 'deleted') this.#shardCounts.delete(topic.id);
-    else this.#shardCounts.set(topic.id, topic.shards);
+    this.#shardCounts.set(topic.id, topic.shards);
     if (type === 'altered' && known === topic.shards) return;
+    if (!this.#isStored(topic)) return;
     for (const filter of this.#filtersThatMayRead(topic)) {
       if (!this.#filters.has(filter) || !this.#options.mapping.mayHold(topic, filter)) continue;
       // shards that are already being read keep their position
-      this.#changeTails(filter, (tails) =>
-        type === 'deleted' ? this.#removeTopic(tails, topic) : this.#addTopic(tails, topic, 0),
-      );
+      this.#changeTails(filter, (tails) => this.#addTopic(tails, topic, 0));
     }
   }
 
+  /** Makes later subscriptions read this deleted topic too. */
+  keep(topic: Topic): void {
+    this.#kept.set(topic.name, topic);
+    this.#keptTimer ??= this.#options.clock.timer(KEPT_CHECK_MS, () => {
+      this.#keptTimer = undefined;
+      for (const one of this.#kept.values()) if (!this.#forgetIfGone(one)) this.keep(one);
+    });
+  }
+
   close(): void {
+    this.#keptTimer?.cancel();
     for (const { reader } of this.#tails.values()) reader.stop();
     this.#tails.clear();
     this.#filters.clear();
     this.#duplicates.clear();
+  }
+
+  #isStored({ id }: Topic): boolean {
+    const { storage } = this.#options;
+    return (storage.topicById(id) ?? storage.keptTopic(id)) !== undefined;
+  }
+
+  /** @returns whether the topic is gone for good */
+  #forgetIfGone(topic: Topic): boolean {
+    if (this.#isStored(topic)) return false;
+    if (this.#kept.get(topic.name)?.id === topic.id) this.#kept.delete(topic.name);
+    this.#shardCounts.delete(topic.id);
+    for (const filter of this.#filtersThatMayRead(topic))
+      if (this.#filters.has(filter)) this.#changeTails(filter, (tails) => this.#removeTopic(tails, topic));
+    return true;
   }
 
   #entryOf(shard: Shard): TailEntry | undefined {
@@ -128,9 +167,14 @@ export class FeedTails {
   #candidateTopics(filter: string): Iterable<Topic> {
     const { storage, mapping } = this.#options;
     const [first = ''] = filter.split('/', 1);
-    if (hasWildcard(first)) return storage.topics();
+    const keptAs = (name: string): Topic | undefined => {
+      const known = this.#kept.get(name);
+      return known && storage.keptTopic(known.id);
+    };
+    if (hasWildcard(first))
+      return [...storage.topics(), ...[...this.#kept.keys()].flatMap((name) => keptAs(name) ?? [])];
     const names = new Set([first, ...mapping.configured(filter)]);
-    return [...names].map((name) => storage.topic(name)).filter((topic) => topic !== undefined);
+    return [...names].map((name) => storage.topic(name) ?? keptAs(name)).filter((topic) => topic !== undefined);
   }
 
   #changeTails(filter: string, change: (tails: Set<TailEntry>) => void): void {
@@ -157,6 +201,7 @@ export class FeedTails {
       if (tail === undefined) {
         const reader = new TailReader(shard, start || firstNewOffset(shard), {
           ...this.#options,
+          waitsForUndo: true,
           omitted: omissionsIn(this.#options.storage, shard),
           records: (from, records, next) => this.#events.records(from, records, next),
           began: (one) => this.#events.began(one),

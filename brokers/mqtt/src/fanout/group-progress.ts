@@ -5,7 +5,7 @@
  */
 
 import { digestOf } from '@robustmq/broker-common/internal/access';
-import { shardKey } from '@robustmq/broker-common/internal/log';
+import { findShard, shardKey } from '@robustmq/broker-common/internal/log';
 import type { Clock, Logger, Meta, MetaEntry, Random, Shard, StorageAdapter } from '@robustmq/core';
 import { rowCodec, rowsOf } from '@robustmq/core/internal/meta';
 import { settlesWithin } from '@robustmq/core/internal/runtime';
@@ -35,7 +35,7 @@ export interface Holder {
 
 export interface GroupProgressOptions {
   readonly meta: Meta;
-  readonly storage: Pick<StorageAdapter, 'topicById' | 'shard'>;
+  readonly storage: Pick<StorageAdapter, 'topicById' | 'keptTopic' | 'shard'>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -172,7 +172,7 @@ export class GroupProgressStore {
     throw new Error('other nodes keep changing it');
   }
 
-  /** Omits deleted topics. */
+  /** Omits topics that are gone for good. */
   #unpack(stored: StoredRanges): OffsetRange[] {
     return Object.entries(stored).flatMap(([key, ranges]) => {
       const shard = this.#shardOf(key);
@@ -181,10 +181,8 @@ export class GroupProgressStore {
   }
 
   #shardOf(key: string): Shard | undefined {
-    const { storage } = this.#options;
     const [topicId = '', index] = key.split('/');
-    const topic = storage.topicById(topicId);
-    return topic !== undefined && Number(index) < topic.shards ? storage.shard(topic, Number(index)) : undefined;
+    return findShard(this.#options.storage, topicId, Number(index));
   }
 }
 

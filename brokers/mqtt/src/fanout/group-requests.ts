@@ -1,4 +1,5 @@
 /** Messages between the members of a shared subscription and the node that hosts their group. */
+import { findShard } from '@robustmq/broker-common/internal/log';
 import type { Principal, Shard, StorageAdapter } from '@robustmq/core';
 import type { ShardOffset, SharedDelivery } from './shared-group.ts';
 import type { StartEpochs, Subscription } from './subscription.ts';
@@ -73,16 +74,14 @@ export function packPositions(positions: ReadonlyMap<Shard, number>): PackedShar
   return [...positions].map(([shard, offset]) => packShardOffset({ shard, offset }));
 }
 
-/** Omits entries whose topic was deleted. */
+/** Omits entries whose topic is gone for good. */
 export function unpackShardOffsets(
-  storage: Pick<StorageAdapter, 'topicById' | 'shard'>,
+  storage: Pick<StorageAdapter, 'topicById' | 'keptTopic' | 'shard'>,
   offsets: readonly PackedShardOffset[],
 ): ShardOffset[] {
   return offsets.flatMap(([topicId, index, offset, hasFailed]) => {
-    const topic = storage.topicById(topicId);
-    return topic === undefined || index >= topic.shards
-      ? []
-      : [{ shard: storage.shard(topic, index), offset, ...(hasFailed && { hasFailed }) }];
+    const shard = findShard(storage, topicId, index);
+    return shard === undefined ? [] : [{ shard, offset, ...(hasFailed && { hasFailed }) }];
   });
 }
 

@@ -1,4 +1,4 @@
-import { shardKey, type TailReader } from '@robustmq/broker-common/internal/log';
+import { isOfDeletedTopic, shardKey, type TailReader } from '@robustmq/broker-common/internal/log';
 import type { Message, TopicMapping } from '@robustmq/broker-common/internal/mqtt';
 import { EMPTY_MAP, type LazyMap, withEntry } from '@robustmq/broker-common/internal/runtime';
 import { type Filterable, filterMatches } from '@robustmq/broker-common/internal/topics';
@@ -285,6 +285,7 @@ export class Inbox {
   #hasEarlier(tail: TailReader, { name, period }: WaitingMessage): boolean {
     for (const [other, { ahead, cursor }] of this.#cursors) {
       if (other === tail || ahead || other.stopped || (this.#waiting.get(other)?.period ?? 0) >= period) continue;
+      if (isOfDeletedTopic(other.shard)) continue;
       // the sink may take nothing from one shard for long, as when it lacks the right to read it
       if (this.#feed.mapping.mayHaveEarlier(other.shard, cursor, name, period) && this.sink.hasRoom(other.shard))
         return true;

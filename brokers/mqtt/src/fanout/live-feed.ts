@@ -3,6 +3,7 @@ import { SubscriptionTrie, type TopicMapping } from '@robustmq/broker-common/int
 import { followTopics } from '@robustmq/broker-common/internal/topics';
 import type { Counter, Shard, StoredRecord } from '@robustmq/core';
 import { Pace, sleep } from '@robustmq/core/internal/runtime';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { firstNewOffset } from '@robustmq/core/internal/topics';
 import { NameIndex } from '../name-index/name-index.ts';
 import { FeedReader, type FeedRecord } from './feed-reader.ts';
@@ -100,6 +101,17 @@ export class LiveFeed {
 
   get mapping(): TopicMapping {
     return this.#options.mapping;
+  }
+
+  /** Finds the topics that were deleted before this node started. Call it before the first subscription. */
+  async loadKeptTopics(): Promise<void> {
+    const { storage } = this.#options;
+    const { keptTopics } = servicesOf(storage);
+    if (!(await keptTopics.isOn())) return;
+    for (const { row } of await keptTopics.list()) {
+      const topic = storage.keptTopic(row.id);
+      if (topic !== undefined) this.#tails.keep(topic);
+    }
   }
 
   /** Call this when the mapping's periods have changed. Resolves when every subscription reads its topics. */
@@ -223,7 +235,7 @@ export class LiveFeed {
       while (!starts.has(filter) && this.#tails.isReadBy(filter, tail) && isWanted())
         await this.#starts.resolve(inbox, filter, tail).then(
           (start) => starts.set(filter, start),
-          () => this.pause(),
+          () => tail.untilTopicExists().then(() => this.pause()),
         );
     return starts;
   }
@@ -349,7 +361,7 @@ export class LiveFeed {
       return await this.#reader.readBehind(tail, from, amount, pace);
     } catch (error) {
       const next = offsetAfterTrim(error);
-      if (next === undefined) return undefined;
+      if (next === undefined) return void (await tail.untilTopicExists());
       this.skipped.value += next - from;
       return { records: [], next };
     }

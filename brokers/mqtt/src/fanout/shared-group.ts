@@ -1,4 +1,4 @@
-import { shardKey } from '@robustmq/broker-common/internal/log';
+import { isOfDeletedTopic, shardKey } from '@robustmq/broker-common/internal/log';
 import type { Queues } from '@robustmq/broker-common/internal/queue';
 import type { Clock, Principal, Shard, Timer, Topic } from '@robustmq/core';
 import { GroupHistory } from './group-history.ts';
@@ -320,6 +320,7 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   #nextReturned(): ShardOffset | undefined {
     const blocked = new Set<Shard>();
     for (const entry of this.#returned) {
+      if (isOfDeletedTopic(entry.shard)) continue;
       if (entry.hasFailed === true) return entry;
       if (blocked.has(entry.shard)) continue;
       if (this.hasRoom(entry.shard)) return entry;

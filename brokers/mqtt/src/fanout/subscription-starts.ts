@@ -1,4 +1,10 @@
-import { shardKey, startOfEpoch, type TailReader } from '@robustmq/broker-common/internal/log';
+import {
+  firstOffsetAfter,
+  isOfDeletedTopic,
+  shardKey,
+  startOfEpoch,
+  type TailReader,
+} from '@robustmq/broker-common/internal/log';
 import { isStorageError, type Shard } from '@robustmq/core';
 import { STORE_WAITS } from '@robustmq/core/internal/broker';
 import { hasOtherStores, isRemote, readWithDeadline } from '@robustmq/core/internal/cluster';
@@ -42,6 +48,7 @@ export class SubscriptionStarts {
     };
     return Promise.all(
       tails.map((tail) => {
+        if (isOfDeletedTopic(tail.shard)) return undefined;
         if (isOpeningHere(tail.shard) || isRemote(tail.shard))
           return unlessOpening(tail).then(() => this.#noteOwnerDown(tail));
         this.#lateTails.delete(tail);
@@ -59,6 +66,7 @@ export class SubscriptionStarts {
   /** The offset at which history begins in each shard, or `undefined` where a store is late. */
   history(tails: readonly TailReader[], from: HistoryStart): Promise<(number | undefined)[]> {
     const unlessLate = async (tail: TailReader): Promise<number | undefined> => {
+      if (isOfDeletedTopic(tail.shard)) return undefined;
       if (this.#lateTails.has(tail) || this.unreadEnd(tail) !== undefined) return undefined;
       const found = readWithDeadline(this.#options, tail.shard, startIn(tail.shard, from));
       const start = await found.catch((error: unknown) => {
@@ -74,7 +82,8 @@ export class SubscriptionStarts {
     const epochs = tails
       .filter((tail) => (!tail.hasBegun || this.unreadEnd(tail) !== undefined) && !tail.stopped)
       .map((tail) => {
-        const { shard } = tail;
+        const { shard, startsAfter: after } = tail;
+        if (after !== undefined) return [shardKey(shard), { epoch: 0, minOffset: 0, after }];
         if (tail.hasBegun) return [shardKey(shard), { epoch: 0, minOffset: this.unreadEnd(tail) }];
         const { epoch } = this.#options.storage.ownerOf(shard.topic, shard.index);
         const minOffset = this.#minOffsets.get(tail)?.offset ?? 0;
@@ -89,8 +98,9 @@ export class SubscriptionStarts {
     const key = shardKey(shard);
     const history = inbox.lateHistory(filter);
     const start = inbox.startEpochs(filter)?.[key] ?? 0;
-    const { epoch, minOffset } = typeof start === 'number' ? { epoch: start, minOffset: 0 } : start;
-    const epochStart = Math.max(minOffset, await startOfEpoch(shard, epoch));
+    const { epoch, minOffset, after } = typeof start === 'number' ? { epoch: start, minOffset: 0 } : start;
+    const first = await (after === undefined ? startOfEpoch(shard, epoch) : firstOffsetAfter(shard, after));
+    const epochStart = Math.max(minOffset, first);
     const end = history?.ends[key];
     if (history === undefined || end === undefined) return epochStart;
     // the messages that were published since are due whatever their timestamps are

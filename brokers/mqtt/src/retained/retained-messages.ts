@@ -25,6 +25,7 @@ import {
   checkpointOffsetOf,
   parseRetainedKey,
   parseSource,
+  predatesDeletion,
   type RetainedMessage,
   retainedMessage,
   type SourceId,
@@ -161,6 +162,7 @@ export class RetainedMessages {
         const found = retainedMessage(record, homeOf);
         const topic = found && storage.topicById(found.topicId);
         if (found === undefined || topic === undefined || !isIncluded(topic.id)) continue;
+        if (predatesDeletion(found.message, topic)) continue;
         if (scope?.mayReadFrom?.(found.message.topic, topic) === false) continue;
         const message = withExpiry(found.message, record, topic.settings);
         // the copy has a different key from the original record

@@ -68,10 +68,12 @@ function locationsOf(index: KeyIndex, indexKeys: readonly RecordIdentity[]): Rec
   });
 }
 
-/** Removes the retained messages of deleted topics. */
+/** Removes the retained messages of deleted topics, unless an undo can bring them back. */
 async function sweepTopics(options: SweepOptions): Promise<void> {
   const { storage, index, sources, copyTo } = options;
-  const gone = new Set([...sources].filter((source) => storage.topicById(parseSource(source).topicId) === undefined));
+  const isGone = ({ topicId }: SourceId): boolean =>
+    (storage.topicById(topicId) ?? storage.keptTopic(topicId)) === undefined;
+  const gone = new Set([...sources].filter((source) => isGone(parseSource(source))));
   if (gone.size === 0) return;
   for await (const indexKeys of index.namesOf((source) => gone.has(source)))
     await remove(options, locationsOf(index, indexKeys));

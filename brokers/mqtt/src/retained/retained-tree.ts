@@ -2,9 +2,15 @@
 
 import { type KeyIndex, keyToName } from '@robustmq/broker-common/internal/log';
 import { secondsLeft, withExpiry } from '@robustmq/broker-common/internal/mqtt';
-import type { Clock, RetainedBranch, RetainedQuery, StorageAdapter } from '@robustmq/core';
+import type { Clock, RetainedBranch, RetainedQuery, StorageAdapter, Topic } from '@robustmq/core';
 import { deletionTime, Pace } from '@robustmq/core/internal/runtime';
-import { parseSource, type RetainedMessage, retainedMessage, type SourceId } from './retained-records.ts';
+import {
+  parseSource,
+  predatesDeletion,
+  type RetainedMessage,
+  retainedMessage,
+  type SourceId,
+} from './retained-records.ts';
 
 /** The rest of a larger branch is skipped, so that the time for a page does not depend on the size of its branches. */
 const MAX_COUNTED = 1000;
@@ -71,17 +77,18 @@ function positionAfter(child: string, prefix: string): string {
 /** Yields, in slices, the names that have a message, which may have expired. */
 async function* namesBelow(parts: TreeParts, prefix: string, first: string, pace: Pace): AsyncGenerator<string[]> {
   const { index, deleted, storage } = parts;
-  const topicExists = new Map<string, boolean>();
+  const topics = new Map<string, Topic | undefined>();
   const isLive = (key: string, source: string): boolean => {
-    if (!topicExists.has(source)) topicExists.set(source, storage.topicById(parseSource(source).topicId) !== undefined);
-    return topicExists.get(source) === true && (deleted.size === 0 || !deleted.has(`n\0${key}\0${source}`));
+    if (!topics.has(source)) topics.set(source, storage.topicById(parseSource(source).topicId));
+    return topics.get(source) !== undefined && (deleted.size === 0 || !deleted.has(`n\0${key}\0${source}`));
   };
   for await (const slice of index.namesFrom(`${prefix}#`, first, pace)) {
     const names: string[] = [];
     for (const { name: key, sources } of slice) {
       const live = sources.filter((source) => isLive(key, source)).length;
-      // if the sources disagree, the newest record decides
-      if (live === 0 || (live < sources.length && (await messageOf(parts, key)) === undefined)) continue;
+      // if the sources disagree, or may have records from before a deletion, the newest record decides
+      const isUnsure = live < sources.length || sources.some((source) => topics.get(source)?.undo?.recreated);
+      if (live === 0 || (isUnsure && (await messageOf(parts, key)) === undefined)) continue;
       const name = NOT_ASCII.test(key) ? Buffer.from(key, 'latin1').toString() : key;
       // `a/#` also matches `a`
       if (name.startsWith(prefix)) names.push(name);
@@ -98,6 +105,7 @@ async function messageOf(
   const found = record && retainedMessage(record, homeOf);
   const topic = found && storage.topicById(found.topicId);
   if (record === undefined || found === undefined || topic === undefined) return undefined;
+  if (predatesDeletion(found.message, topic)) return undefined;
   const message = withExpiry(found.message, record, topic.settings);
   return (secondsLeft(message, deletionTime(clock)) ?? 1) > 0 ? message : undefined;
 }

@@ -1,4 +1,4 @@
-import { shardKey } from '@robustmq/broker-common/internal/log';
+import { findShard, shardKey } from '@robustmq/broker-common/internal/log';
 import type { Publish, Reply } from '@robustmq/broker-common/internal/state';
 import { RobustError, type Shard, type StorageAdapter } from '@robustmq/core';
 import type { StartEpochs, Subscription } from '../fanout/subscription.ts';
@@ -210,10 +210,9 @@ function inLogOrder<Flight extends Pick<InFlight, 'shard' | 'offset' | 'qos'>>(f
   return flights.map((flight) => byShard.get(flight.shard)?.shift() ?? flight);
 }
 
-/** `undefined` if the topic is gone. */
+/** `undefined` if the topic is gone for good. */
 export function shardAt(storage: StorageAdapter, [topicId, index]: StoredShardOffset): Shard | undefined {
-  const topic = storage.topicById(topicId);
-  return topic === undefined || index >= topic.shards ? undefined : storage.shard(topic, index);
+  return findShard(storage, topicId, index);
 }
 
 /** `name` is the filter as the client wrote it. */

@@ -1,0 +1,158 @@
+/** After an undo, each reader continues where it was. */
+import mqtt from 'mqtt';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { CODES, RemotingWire } from '../../../../test/support/remoting-wire.ts';
+import { command, portOf, urlOf } from '../../support/node-fixture.ts';
+import { append, nextSnapshot, recordsOf, Site } from './site.ts';
+
+vi.setConfig({ testTimeout: 120_000 });
+const POLL = { timeout: 20_000, interval: 100 };
+const SETS = [
+  'snapshots.dir=./snapshots',
+  'snapshots.every=1s',
+  'brokers.mqtt.mappings=[{"match":"orders/#","topic":"orders","shards":1}]',
+];
+
+async function started(sets = []) {
+  const site = await Site.open([...SETS, ...sets]);
+  const node = await site.start();
+  await nextSnapshot(node);
+  return { site, node };
+}
+
+async function run(node, line) {
+  expect(await command(line.split(' '), { node })).toMatchObject({ code: 0 });
+}
+
+/** With a client id, the session is persistent. */
+async function connect(node, clientId?, got = []) {
+  const options = { reconnectPeriod: 0, ...(clientId && { clientId, clean: false }) };
+  const client = mqtt.connect(`mqtt://127.0.0.1:${portOf(node, 'mqtt')}`, options);
+  onTestFinished(() => client.endAsync(true));
+  client.on('message', (_, payload) => got.push(`${payload}`));
+  await new Promise((resolve, reject) => client.once('connect', resolve).once('error', reject));
+  return client;
+}
+
+async function publish(node, name, payload, retain = false) {
+  const client = await connect(node);
+  await client.publishAsync(name, payload, { qos: 1, retain });
+  await client.endAsync();
+}
+
+test.each([
+  ['orders/#', 'no restart'],
+  ['orders/#', 'a restart'],
+  ['$share/ID/orders/#', 'no restart'],
+  ['$share/ID/orders/#', 'a restart'],
+])('sessions on %s continue after a deletion, %s and an undo', async (filter, between) => {
+  let { site, node } = await started();
+  const got = { absent: [], behind: [], current: [], late: [], lateOnline: [] };
+  const visit = (id) => connect(node, id, got[id]);
+  const subscribed = async (id) => {
+    const client = await visit(id);
+    await client.subscribeAsync(filter.replace('ID', id), { qos: 1 });
+    return client;
+  };
+  await (await subscribed('absent')).endAsync();
+  const [behind, current] = [await subscribed('behind'), await subscribed('current')];
+  await publish(node, 'orders/1', 'old');
+  await expect.poll(() => got.behind, POLL).toEqual(['old']);
+  await behind.endAsync();
+  await publish(node, 'orders/1', 'waiting');
+  await expect.poll(() => got.current, POLL).toEqual(['old', 'waiting']);
+  await run(node, 'topic delete orders');
+  await current.endAsync();
+  const restart = async () => {
+    if (between === 'no restart') return;
+    await node.stop();
+    node = await site.start();
+  };
+  await restart();
+  await (await visit('behind')).endAsync();
+  await (await subscribed('late')).endAsync();
+  await restart();
+  await visit('current');
+  await subscribed('lateOnline');
+  expect(got.behind).toEqual(['old']);
+  await run(node, 'topic restore orders');
+  await publish(node, 'orders/1', 'new');
+  for (const id of ['absent', 'behind', 'late']) await visit(id);
+  await publish(node, 'orders/1', 'last');
+  const all = ['old', 'waiting', 'new', 'last'];
+  await expect
+    .poll(() => got, POLL)
+    .toEqual({ absent: all, behind: all, current: all, late: ['new', 'last'], lateOnline: ['new', 'last'] });
+});
+
+test('an unacknowledged message is sent again after the undo', async () => {
+  const { node } = await started();
+  const got = [];
+  const first = await connect(node, 'device', got);
+  first.handleMessage = () => {};
+  await first.subscribeAsync('orders/#', { qos: 1 });
+  await publish(node, 'orders/1', 'open');
+  await expect.poll(() => got, POLL).toEqual(['open']);
+  await first.endAsync(true);
+  await run(node, 'topic delete orders');
+  await (await connect(node, 'device', got)).subscribeAsync('other', { qos: 1 });
+  await publish(node, 'other', 'other');
+  await expect.poll(() => got, POLL).toEqual(['open', 'other']);
+  await run(node, 'topic restore orders');
+  await expect.poll(() => got, POLL).toEqual(['open', 'other', 'open']);
+});
+
+test('retained messages are gone until the undo, which does not replace newer ones', async () => {
+  const { node } = await started();
+  const retained = async () => {
+    const got = [];
+    const client = await connect(node, undefined, got);
+    await client.subscribeAsync(['orders/#', 'end'], { qos: 1 });
+    await expect.poll(() => got, POLL).toContain('end');
+    await client.endAsync();
+    return got.filter((payload) => payload !== 'end').sort();
+  };
+  await publish(node, 'end', 'end', true);
+  for (const name of ['a', 'b']) await publish(node, `orders/${name}`, `old ${name}`, true);
+  expect(await retained()).toEqual(['old a', 'old b']);
+  await run(node, 'topic delete orders');
+  expect(await retained()).toEqual([]);
+  await publish(node, 'orders/b', 'new b', true);
+  expect(await retained()).toEqual(['new b']);
+  await run(node, 'topic restore orders');
+  expect(await retained()).toEqual(['new b', 'old a']);
+});
+
+test('a delayed message that fell due while its topic was deleted arrives after the undo', async () => {
+  const { node } = await started();
+  await publish(node, 'orders/1', 'old');
+  await publish(node, '$delayed/3/orders/1', 'due');
+  await run(node, 'topic delete orders');
+  await new Promise((resolve) => setTimeout(resolve, 4000));
+  await run(node, 'topic restore orders');
+  await expect.poll(() => recordsOf(node, 'orders'), POLL).toEqual(['0 old', '1 due']);
+});
+
+test('a RocketMQ group keeps its offset', async () => {
+  const { node } = await started(['brokers.rocketmq.port=0', 'brokers.rocketmq.remoting.port=0']);
+  const wire = new RemotingWire(portOf(node, 'rocketmq-remoting'));
+  onTestFinished(() => wire.close());
+  const queue = { topic: 'jobs', queueId: 0, consumerGroup: 'g' };
+  await run(node, 'topic create jobs --shards 1');
+  await append(node, 'jobs', ['a', 'b']);
+  await wire.must(CODES.commitOffset, { ...queue, commitOffset: 1 });
+  for (const line of ['topic delete jobs', 'topic restore jobs']) await run(node, line);
+  expect((await wire.must(CODES.queryOffset, queue)).extFields).toEqual({ offset: '1' });
+});
+
+test('a table has each record once', async () => {
+  const { node } = await started();
+  const table = async () => (await fetch(`${urlOf(node)}/api/v1/tables/jobs`)).json();
+  await run(node, 'topic create jobs --shards 1 --table-to directory --table-every 1s');
+  await append(node, 'jobs', ['a', 'b']);
+  await expect.poll(table, POLL).toMatchObject({ rows: 2 });
+  await append(node, 'jobs', ['c']);
+  for (const line of ['topic delete jobs', 'topic restore jobs']) await run(node, line);
+  await append(node, 'jobs', ['d']);
+  await expect.poll(table, POLL).toMatchObject({ rows: 4, offsets: 4, lag: 0, missed: 0 });
+});
