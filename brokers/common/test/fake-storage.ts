@@ -59,6 +59,7 @@ export class FakeStorage implements StorageAdapter {
   readonly services = {
     readers: new Readers({ clock: systemClock, metrics: noopMetrics, signal: new AbortController().signal }),
     mirrors: { reservedFor: () => undefined },
+    keptTopics: { isOn: async () => false },
     brokers: {},
   };
 
