@@ -1,8 +1,12 @@
 /** After an undo, each reader continues where it was. */
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { bridgesSetting } from '../../../../test/support/bridge-site.ts';
+import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
 import { CODES, RemotingWire } from '../../../../test/support/remoting-wire.ts';
-import { command, portOf, urlOf } from '../../support/node-fixture.ts';
+import { scriptedBroker } from '../../../../test/support/scripted-mqtt-broker.ts';
+import { leapingClock } from '../../support/leaping-clock.ts';
+import { command, inFolder, portOf, urlOf } from '../../support/node-fixture.ts';
 import { append, nextSnapshot, recordsOf, Site } from './site.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
@@ -13,8 +17,9 @@ const SETS = [
   'brokers.mqtt.mappings=[{"match":"orders/#","topic":"orders","shards":1}]',
 ];
 
-async function started(sets = []) {
+async function started(sets = [], clock?) {
   const site = await Site.open([...SETS, ...sets]);
+  site.clock = clock;
   const node = await site.start();
   await nextSnapshot(node);
   return { site, node };
@@ -24,10 +29,11 @@ async function run(node, line) {
   expect(await command(line.split(' '), { node })).toMatchObject({ code: 0 });
 }
 
-/** With a client id, the session is persistent. */
+/** `node` may be a port. With a client id, the session is persistent. */
 async function connect(node, clientId?, got = []) {
+  const port = typeof node === 'number' ? node : portOf(node, 'mqtt');
   const options = { reconnectPeriod: 0, ...(clientId && { clientId, clean: false }) };
-  const client = mqtt.connect(`mqtt://127.0.0.1:${portOf(node, 'mqtt')}`, options);
+  const client = mqtt.connect(`mqtt://127.0.0.1:${port}`, options);
   onTestFinished(() => client.endAsync(true));
   client.on('message', (_, payload) => got.push(`${payload}`));
   await new Promise((resolve, reject) => client.once('connect', resolve).once('error', reject));
@@ -85,6 +91,96 @@ test.each([
     .toEqual({ absent: all, behind: all, current: all, late: ['new', 'last'], lateOnline: ['new', 'last'] });
 });
 
+test('sessions continue when a publisher creates the topic again before the undo', async () => {
+  const { node } = await started();
+  const got = { offline: [], online: [], late: [] };
+  const subscribed = async (id) => {
+    const client = await connect(node, id, got[id]);
+    await client.subscribeAsync('orders/#', { qos: 1 });
+    return client;
+  };
+  await (await subscribed('offline')).endAsync();
+  await subscribed('online');
+  await publish(node, 'orders/1', 'old');
+  await expect.poll(() => got.online, POLL).toEqual(['old']);
+  await run(node, 'topic delete orders');
+  await (await subscribed('late')).endAsync();
+  await publish(node, 'orders/1', 'between');
+  await run(node, 'topic restore orders');
+  for (const id of ['offline', 'late']) await connect(node, id, got[id]);
+  await publish(node, 'orders/1', 'new');
+  const all = ['old', 'between', 'new'];
+  await expect.poll(() => got, POLL).toEqual({ offline: all, online: all, late: ['between', 'new'] });
+});
+
+test('a topic that takes the name of a deleted one replaces its readers', async () => {
+  const { node } = await started();
+  const got = [];
+  await (await connect(node, 'device', got)).subscribeAsync('orders/#', { qos: 1 });
+  await publish(node, 'orders/1', 'old');
+  await expect.poll(() => got, POLL).toEqual(['old']);
+  for (const line of ['topic delete orders', 'topic create orders --shards 1']) await run(node, line);
+  await publish(node, 'orders/1', 'new');
+  await expect.poll(() => got, POLL).toEqual(['old', 'new']);
+  expect([...node.metrics.sums('robust_tail_readers', '').values()]).toEqual([1]);
+});
+
+test('in a cluster, subscribers continue in the shards of other nodes', () =>
+  inFolder(async (folder) => {
+    const mappings = 'brokers.mqtt.mappings=[{"match":"orders/#","topic":"orders","shards":3}]';
+    const sets = [`snapshots.dir=${folder}/snapshots`, 'snapshots.every=1s', mappings];
+    const nodes = new ClusterNodes({ folder, sets, startMs: 90_000 });
+    try {
+      await nodes.begin();
+      const [first, second, third] = nodes.ids.map((id) => nodes.portsOf(id).mqtt);
+      const admin = (line) => command([...line.split(' '), '--admin', `http://127.0.0.1:${nodes.portsOf(1).admin}`]);
+      const named = (...words) => words.flatMap((word) => [...'abcdef'].map((name) => `${word} ${name}`)).sort();
+      const publishAll = async (word) => {
+        for (const payload of named(word)) await publish(first, `orders/${payload.at(-1)}`, payload);
+      };
+      const got = { moved: [], shared: [], late: [] };
+      const sorted = () => Object.values(got).map((payloads) => payloads.toSorted());
+      const moved = await connect(first, 'moved', got.moved);
+      await moved.subscribeAsync('orders/#', { qos: 1 });
+      await (await connect(second, 'member', got.shared)).subscribeAsync('$share/g/orders/#', { qos: 1 });
+      await publishAll('old');
+      await expect.poll(sorted, POLL).toEqual([named('old'), named('old'), []]);
+      await expect.poll(async () => (await admin('topic delete orders --dry-run')).out, POLL).toContain('To undo');
+      expect(await admin('topic delete orders')).toMatchObject({ code: 0 });
+      await moved.endAsync();
+      await connect(third, 'moved', got.moved);
+      await (await connect(third, 'late', got.late)).subscribeAsync('orders/#', { qos: 1 });
+      expect(await admin('topic restore orders')).toMatchObject({ code: 0 });
+      await publishAll('new');
+      await expect.poll(sorted, POLL).toEqual([named('old', 'new'), named('old', 'new'), named('new')]);
+    } finally {
+      await Promise.all(nodes.ids.map((id) => nodes.node(id).kill()));
+    }
+  }));
+
+test('a bridge sends its backlog after a restart and the undo, and nothing twice', async () => {
+  let isDown = false;
+  const hub = await scriptedBroker({ connack: () => ({ reasonCode: isDown ? 0x88 : 0 }) });
+  onTestFinished(() => hub.close());
+  const topics = [{ pattern: 'orders/#' }, { pattern: 'other/#' }];
+  const { site, node: first } = await started([bridgesSetting([{ name: 'hub', address: hub.address, topics }])]);
+  await publish(first, 'orders/1', 'sent');
+  await expect.poll(() => hub.accepted, POLL).toEqual(['sent']);
+  await first.stop();
+  isDown = true;
+  const second = await site.start();
+  await publish(second, 'orders/1', 'waiting');
+  await run(second, 'topic delete orders');
+  await second.stop();
+  isDown = false;
+  const node = await site.start();
+  await publish(node, 'other/1', 'other');
+  await expect.poll(() => hub.accepted, POLL).toEqual(['sent', 'other']);
+  await run(node, 'topic restore orders');
+  await publish(node, 'orders/1', 'new');
+  await expect.poll(() => hub.accepted, POLL).toEqual(['sent', 'other', 'waiting', 'new']);
+});
+
 test('an unacknowledged message is sent again after the undo', async () => {
   const { node } = await started();
   const got = [];
@@ -103,7 +199,8 @@ test('an unacknowledged message is sent again after the undo', async () => {
 });
 
 test('retained messages are gone until the undo, which does not replace newer ones', async () => {
-  const { node } = await started();
+  const clock = leapingClock();
+  const { node } = await started([], clock);
   const retained = async () => {
     const got = [];
     const client = await connect(node, undefined, got);
@@ -116,6 +213,9 @@ test('retained messages are gone until the undo, which does not replace newer on
   for (const name of ['a', 'b']) await publish(node, `orders/${name}`, `old ${name}`, true);
   expect(await retained()).toEqual(['old a', 'old b']);
   await run(node, 'topic delete orders');
+  // past the next sweep
+  clock.leap(61_000);
+  await new Promise((resolve) => setTimeout(resolve, 1000));
   expect(await retained()).toEqual([]);
   await publish(node, 'orders/b', 'new b', true);
   expect(await retained()).toEqual(['new b']);
