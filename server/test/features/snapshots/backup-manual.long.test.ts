@@ -55,9 +55,11 @@ test('a backup is set up, drilled and restored as the manual says', { timeout: 3
       await drill.stop();
 
       const before = (await nextSnapshot(production)).takenAt;
-      await production.storage.deleteTopic('orders');
+      await production.storage.createTopic('payments');
+      for (const name of ['orders', 'payments']) await production.storage.deleteTopic(name);
       await nextSnapshot(production);
-      await run(blocksOf('Get one deleted topic back')[0].replace("'2h ago'", before));
+      await run(blocksOf('Undo a deletion')[0]);
+      await run(blocksOf('Copy a topic')[0].replace("'2h ago'", before));
       for (const name of ['orders', 'orders-before']) expect(await recordsOf(production, name)).toEqual(['0 a', '1 b']);
       await append(production, 'orders', ['c']);
       const records = await recordsOf(production, 'orders');

@@ -335,9 +335,9 @@ test('deleted schemas come back under their ids', async () => {
   const { node } = await backedUp(SETS, '', async (node) => {
     ({ id } = (await api(node, 'POST /subjects/orders-value/versions', { schema })).body);
   });
+  await run(node, 'topic delete orders');
   for (const query of ['', '?permanent=true'])
     expect((await api(node, `DELETE /subjects/orders-value${query}`)).status).toBe(200);
-  await run(node, 'topic delete orders');
   expect(await run(node, 'topic restore orders')).toContain('With the deleted schemas of orders-value.');
   expect((await api(node, 'GET /subjects/orders-value/versions/latest')).body).toMatchObject({ id, version: 1 });
 });
