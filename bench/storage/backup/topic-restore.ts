@@ -1,5 +1,6 @@
 /**
- * `npm run bench -- topic-restore [--only size|undo-disk|undo-bucket|disk|bucket|month]`. Each part has its peer in the same run.
+ * `npm run bench -- topic-restore [--only size|undo-disk|undo-bucket|disk|bucket|month]`. Each part has its peer in
+ * the same run.
  *
  * - Size, `[--mib 25]`: a bucket topic in MinIO is deleted and restored, and then one with ten times as much.
  * - Disk and bucket, `[--copy-mib 200]`: another topic gets 500 records a second, before and while a topic is deleted

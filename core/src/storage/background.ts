@@ -283,7 +283,7 @@ export class Background {
   }
 
   async #planUpkeep(): Promise<void> {
-    // not awaited, since upkeep must go on while Meta is unavailable
+    // not awaited, since upkeep must continue while Meta is unavailable
     this.#keepTimeRead ??= this.#readKeepTime();
     await this.#forEachLog((log) => {
       if (this.#environment.shortage.affectsAny && (log.open ?? log.rows[0] ?? log.deleting[0]) !== undefined)

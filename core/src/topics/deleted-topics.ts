@@ -145,6 +145,7 @@ export class DeletedTopics {
   async #sweepKept(): Promise<void> {
     const deletedAt = ({ undo }: TopicRow): number => undo?.deletedAt ?? 0;
     const kept = [...this.#table.stored.rows()].filter(deletedAt).sort((a, b) => deletedAt(b) - deletedAt(a));
+    for (const id of this.#referenced.keys()) if (this.#table.byId(id) !== undefined) this.#referenced.delete(id);
     let room = this.#environment.tuning.maxShards ?? SUPPORTED_SHARDS;
     for (const { id, name, shards } of kept) {
       const known = this.#table.stored.byId(id);

@@ -1,6 +1,6 @@
 /**
- * `npm test -- undo [TOPIC...]`: on three nodes with MinIO, each kind of topic is deleted and has its retention lowered,
- * and both are undone, under clients that never stop. The nodes' logs are kept in `.cache/undo`.
+ * `npm test -- undo [TOPIC...]`: on three nodes with MinIO, each kind of topic is deleted and has its retention
+ * lowered, and both are undone, under clients that never stop. The nodes' logs are kept in `.cache/undo`.
  */
 import assert from 'node:assert/strict';
 import { mkdir, rm } from 'node:fs/promises';

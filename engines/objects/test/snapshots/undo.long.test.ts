@@ -1,6 +1,6 @@
 /** `topic restore` without options, in a simulated cluster with scheduled snapshots. */
 import { encodeBatch } from '@robustmq/core';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { POLICY } from '../year/cluster.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { backedUp, KEYS, MISTAKES } from './mistakes.ts';
@@ -253,4 +253,24 @@ test.each([1, 3])('on %i nodes, a crash at any step loses no acknowledged record
     expect([calls, written.filter((key) => !found.includes(key))]).toEqual([calls, []]);
   }
   expect(written.filter((key) => key.startsWith('between')).length).toBeGreaterThan(3);
+});
+
+test.each([...Object.keys(MISTAKES), 'replacement'])('a full disk gives up what a %s has kept', async (what) => {
+  const world = await backedUp({ segment: { bytes: 1024 } });
+  await world.commit(what in MISTAKES ? what : 'deletion');
+  if (what === 'replacement') await world.clock.run(world.storage().createTopic('orders'));
+  const [first] = await hot(world);
+  const instance = world.storage().environment.engines.get('hot');
+  vi.spyOn(instance, 'health', 'get').mockReturnValue({ status: 'full', detail: 'no space' });
+  await world.pass(10_000);
+  expect([first, await world.storage().services.keptTopics.list()]).toEqual([expect.any(String), []]);
+  expect(await hot(world)).not.toContain(first);
+});
+
+test('the oldest deleted topics are given up when they have more shards than storage.maxShards', async () => {
+  const world = await open({ a: { shards: 2 }, b: { shards: 2 }, c: { shards: 2 } });
+  await world.pass();
+  world.storage().environment.tuning.maxShards = 5;
+  for (const name of ['a', 'b', 'c']) await world.clock.run(world.storage().deleteTopic(name)).then(() => world.pass());
+  expect((await world.storage().services.keptTopics.list()).map(({ row }) => row.name)).toEqual(['c', 'b']);
 });
