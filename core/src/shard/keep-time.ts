@@ -3,11 +3,15 @@ import { FIRST_FORMAT } from '../membership/format.ts';
 import { deletionTime } from '../runtime/deletion-clock.ts';
 import type { StorageOptions } from './options.ts';
 
+const REFRESH_MS = 5000;
+
 /** Says whether a removal can be undone. That lasts for as long as a scheduled backup from before it is kept. */
 export class KeepTime {
   readonly #options: Pick<StorageOptions, 'meta' | 'clock' | 'format'>;
   #keep: Keep | undefined;
   #isKnown = false;
+  /** In monotonic ms. */
+  #refreshAt = 0;
 
   constructor(options: Pick<StorageOptions, 'meta' | 'clock' | 'format'>) {
     this.#options = options;
@@ -20,6 +24,17 @@ export class KeepTime {
     this.#keep = format?.() === FIRST_FORMAT ? undefined : await readKeep(meta);
     this.#isKnown = true;
     return this.keeps(clock.wall()) ? (this.#keep?.keepMs ?? 0) : 0;
+  }
+
+  /** Like {@link keeps}, for upkeep. It waits for Meta only before it answers false. */
+  async stillKeeps(at: number): Promise<boolean> {
+    const now = this.#options.clock.monotonic();
+    if (!this.keeps(at)) await this.refresh();
+    else if (now >= this.#refreshAt) {
+      this.#refreshAt = now + REFRESH_MS;
+      this.refresh().catch(() => {}); // a later call tries again
+    }
+    return this.keeps(at);
   }
 
   /** For a removal at this wall time, as of the last refresh. */

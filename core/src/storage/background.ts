@@ -88,7 +88,6 @@ export class Background {
   readonly #drops: Lanes<string>;
   readonly #reliefs: Lanes<string>;
   #repeatedUpkeep: Promise<void> | undefined;
-  #keepTimeRead: Promise<void> | undefined;
   #expeditedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: BackgroundOptions) {
@@ -283,8 +282,6 @@ export class Background {
   }
 
   async #planUpkeep(): Promise<void> {
-    // not awaited, since upkeep must continue while Meta is unavailable
-    this.#keepTimeRead ??= this.#readKeepTime();
     await this.#forEachLog((log) => {
       if (this.#environment.shortage.affectsAny && (log.open ?? log.rows[0] ?? log.deleting[0]) !== undefined)
         this.#upkeeps.add(FREEING_LANE + laneOf(log), log, () => this.#upkeep(log, freeSpace));
@@ -294,11 +291,6 @@ export class Background {
     await this.#deletedTopics.sweep();
     await this.#planDrops();
     this.#options.kept.runIfDue();
-  }
-
-  async #readKeepTime(): Promise<void> {
-    await this.#environment.keepTime.refresh().catch(() => {}); // the next round tries again
-    this.#keepTimeRead = undefined;
   }
 
   async #planEngines(): Promise<void> {

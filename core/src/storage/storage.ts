@@ -357,7 +357,8 @@ class NodeStorage implements InternalStorage {
   }
 
   keptTopic(id: string): Topic | undefined {
-    return this.topicById(id) === undefined ? this.#table.stored.byId(id)?.topic : undefined;
+    const topic = this.#table.stored.byId(id)?.topic;
+    return topic?.undo?.deletedAt === undefined ? undefined : topic;
   }
 
   topicsAlike(name: string): Iterable<Topic> {

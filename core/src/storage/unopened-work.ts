@@ -44,7 +44,7 @@ async function* unopenedWithTrimmedRecords(
   logStarts: Map<string, number>,
 ): AsyncGenerator<{ topicId: string; shard: number }> {
   if (options.signal.aborted) return;
-  const isKeeping = (await environment.keepTime.refresh()) > 0;
+  let keepMs: number | undefined;
   for await (const page of pagesOf(environment.meta, { prefix })) {
     for (const { key, value } of page.entries) {
       const [, topicId = '', shardText = ''] = key.split('/');
@@ -55,8 +55,9 @@ async function* unopenedWithTrimmedRecords(
       const dueAt = trimDueAt(environment, head);
       const mayFreeSpace = head.trimmedAt !== undefined && environment.shortage.affectsAny;
       const topic = table.byId(topicId)?.topic;
-      const mayUndo =
-        head.removals !== undefined || (topic !== undefined && (isKeeping || !!topic.undo) && isBehind(head, topic));
+      const isOutdated = topic !== undefined && isBehind(head, topic);
+      if (isOutdated) keepMs ??= await environment.keepTime.refresh();
+      const mayUndo = head.removals !== undefined || (isOutdated && (keepMs !== 0 || topic.undo !== undefined));
       if (mayFreeSpace || mayUndo || dueAt <= environment.clock.wall()) yield { topicId, shard };
       else options.dueAt(topicId, dueAt);
     }

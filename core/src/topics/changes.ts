@@ -188,6 +188,7 @@ export class TopicChanges {
 
   /** @returns undefined if the deleted topic's row has changed */
   async #recreate(deleted: KnownTopic, created: TopicRow): Promise<Topic | undefined> {
+    await this.#environment.keepTime.refresh();
     const row = recreatedRow(deleted.row, created, (at) => this.#environment.keepTime.keeps(at));
     this.#checkShardLimit(row.name, row.shards);
     return await this.#replace(row, deleted.revision).catch((error: unknown) => {

@@ -161,9 +161,7 @@ export class DeletedTopics {
     const { id, name, undo: { deletedAt = 0 } = {} } = stored.row;
     const short = [...engines.keys()].filter((instance) => shortage.affectsOnAnyNode(instance));
     const full = short.length > 0 && [...(await instancesOf(environment, id))].find((one) => short.includes(one));
-    // the deletion may be newer than what this node knows of the backups
-    if (!keepTime.keeps(deletedAt)) await keepTime.refresh();
-    if (keepTime.keeps(deletedAt) && hasRoom && !full) {
+    if ((await keepTime.stillKeeps(deletedAt)) && hasRoom && !full) {
       if (this.#referenced.get(id) !== deletedAt) await keepForBackups(environment, stored.row);
       this.#referenced.set(id, deletedAt);
       const { key, revision } = stored;

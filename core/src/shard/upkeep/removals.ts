@@ -69,6 +69,7 @@ export async function endRemovals(log: LogView): Promise<void> {
   const { removals } = log.store.head;
   if (removals === undefined) return;
   const { keepTime, shortage, clock, logger } = log.environment;
+  await keepTime.stillKeeps(Math.min(...removals.map(({ at }) => at)));
   const wall = deletionTime(clock);
   const from = keptFrom(log.store.head);
   const stored = [...log.rows, ...(log.open ? [{ ...log.open.row, end: log.committed }] : [])];
