@@ -59,7 +59,7 @@ test('a backup is set up, drilled and restored as the manual says', { timeout: 3
       for (const name of ['orders', 'payments']) await production.storage.deleteTopic(name);
       await nextSnapshot(production);
       await run(blocksOf('Undo a deletion')[0]);
-      await run(blocksOf('Copy a topic')[0].replace("'2h ago'", before));
+      await run(blocksOf('Undo a deletion')[1].replace("'2h ago'", before));
       for (const name of ['orders', 'orders-before']) expect(await recordsOf(production, name)).toEqual(['0 a', '1 b']);
       await append(production, 'orders', ['c']);
       const records = await recordsOf(production, 'orders');
