@@ -168,7 +168,7 @@ test('a retention that was raised after the cut stays', async () => {
 
 test('ranges that may have been lost since are not called deleted', async () => {
   const { backup, clock, storage } = await archivedWorld(ARCHIVED);
-  await clock.run(storage().deleteTopic('orders'));
+  await clock.run(storage().deleteTopic('orders', { erase: true }));
   expect((await backup.restored({ takesOver: false })).unrestored).toMatchObject([{ base: 0, end: 2, cause: 'lost' }]);
 });
 

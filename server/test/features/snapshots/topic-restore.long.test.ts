@@ -446,7 +446,8 @@ test('the list of deleted topics counts the records that a restore brings back a
     expect(await listed('orders')).toMatchObject({ records: 3, goneRecords: 0 });
     await expect.poll(() => run(node, 'status'), POLL).toContain('stores keep');
     expect(await listed('orders')).toMatchObject({ records: 3, goneRecords: 0 });
-    await eraseOrders(node);
+    // not `eraseOrders`, whose copies would take the topic off the list
+    expect((await command(['topic', 'delete', 'orders', '--erase'], { node })).error).toMatch(/^$|ERASURE_INCOMPLETE/);
     expect((await command(['topic', 'delete', 'disk', '--erase'], { node })).error).toContain('ERASURE_INCOMPLETE');
     expect(await listed('orders')).toMatchObject({ records: 0, goneRecords: 3 });
     expect(await listed('disk')).toMatchObject({ records: 2, goneRecords: 0 });
