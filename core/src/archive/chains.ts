@@ -1,7 +1,7 @@
 /** Reads from Meta the parts of segment chains that are stored on one instance. */
 
 import { withOutcomesIn } from '../batch/transactions/aborted.ts';
-import { chainPrefix, type HeadRow, headCodec, liveSegments, type SegmentRow, segmentCodec } from '../chain/chain.ts';
+import { chainPrefix, liveSegments, type SegmentRow, segmentCodec } from '../chain/chain.ts';
 import type { ArchivePlace, ArchiveShelf } from '../engine.ts';
 import type { Meta } from '../meta/port.ts';
 import { pagesOf, rowsOf } from '../meta/rows-of.ts';
@@ -55,13 +55,6 @@ export function isListed(row: SegmentRow, instance: string): boolean {
 
 function isOpenOn(row: SegmentRow, instance: string): boolean {
   return row.instance === instance && (row.state === 'OPEN' || row.state === 'RECOVERING');
-}
-
-/** The heads of all shards. */
-export async function headsOf(meta: Meta): Promise<Map<string, HeadRow>> {
-  const heads = new Map<string, HeadRow>();
-  for await (const { key, value } of rowsOf(meta, 'shard/')) heads.set(shardNameOf(key), headCodec.decode(value, key));
-  return heads;
 }
 
 /**

@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto';
 import { type HeadRow, NEW_HEAD } from '../chain/chain.ts';
 import { MIN_PEAK } from '../chain/peak.ts';
+import { headsOf } from '../chain/read-chains.ts';
 import type { ArchiveShelf } from '../engine.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
@@ -14,7 +15,7 @@ import { instancesOf } from '../settings/tiers.ts';
 import type { Topic } from '../topic.ts';
 import { topicKey } from '../topics/table.ts';
 import { claimAnnotations, retainedAnnotations } from './archived-annotations.ts';
-import { headsOf, type OpenRow } from './chains.ts';
+import type { OpenRow } from './chains.ts';
 import type { ArchivedSegment, ArchivedShard, ArchivedTopic, KeptSegment } from './manifest.ts';
 import { MANIFEST_ROWS, manifestRowCodec } from './manifest-row.ts';
 import { OtherInstances } from './other-instances.ts';

@@ -1,6 +1,7 @@
 /** Runs a dry run of a restore on a live cluster's stores, and compares it with Meta. See decision 101. */
 
 import { firstAppendAt, segmentCodec } from '../chain/chain.ts';
+import { headsOf } from '../chain/read-chains.ts';
 import type { ArchiveReader } from '../engine.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { isStorageError, RobustError } from '../runtime/errors.ts';
@@ -11,7 +12,7 @@ import type { TopicTable } from '../topics/table.ts';
 import { acknowledgedEnds, type EndsOptions } from './acknowledged-ends.ts';
 import { isCopy } from './additions-writer.ts';
 import { manifestToRestore } from './appended-segments.ts';
-import { headsOf, shardNameOf } from './chains.ts';
+import { shardNameOf } from './chains.ts';
 import { dryRunRestore } from './dry-run.ts';
 import { joinTiers } from './join-tiers.ts';
 import type { LinkedTopics } from './linked-topics.ts';

@@ -1,9 +1,18 @@
-/** Reads the rows of some shards of a topic from Meta, at a cost that follows the number of those shards. */
+/** Reads the heads and segments of shards from Meta, at a cost that follows the number of those shards. */
 
 import type { Meta, MetaEntry } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import type { Topic } from '../topic.ts';
-import { chainPrefix, type HeadRow, headCodec, headKey, NEW_HEAD, type SegmentRow, segmentCodec } from './chain.ts';
+import {
+  CHAINS,
+  chainPrefix,
+  type HeadRow,
+  headCodec,
+  headKey,
+  NEW_HEAD,
+  type SegmentRow,
+  segmentCodec,
+} from './chain.ts';
 
 /** A request to Meta costs about as much as listing the rows of this many shards. */
 const SHARDS_PER_REQUEST = 32;
@@ -30,7 +39,7 @@ export async function readChains(
   topic: Shards,
   indexes: readonly number[],
 ): Promise<Map<number, SegmentRow[]>> {
-  const all = `chain/${topic.id}/`;
+  const all = `${CHAINS}${topic.id}/`;
   const chains = new Map<number, SegmentRow[]>(indexes.map((index) => [index, []]));
   const read = async (prefix: string): Promise<void> => {
     for await (const { key, value } of rowsOf(meta, prefix))
@@ -50,6 +59,22 @@ export async function readChain(
   const rows: SegmentRow[] = [];
   for await (const row of rowsOf(meta, chainPrefix(topicId, shard))) rows.push(segmentCodec.decode(row.value, row.key));
   return { head: found === undefined ? NEW_HEAD : headCodec.decode(found.value, found.key), rows };
+}
+
+/** All segments of a topic, each with the index of its shard. */
+export async function readTopicSegments(meta: Meta, topicId: string): Promise<Map<SegmentRow, number>> {
+  const rows = new Map<SegmentRow, number>();
+  for await (const { key, value } of rowsOf(meta, `${CHAINS}${topicId}/`))
+    rows.set(segmentCodec.decode(value, key), Number(key.split('/')[2]));
+  return rows;
+}
+
+/** The heads of a topic's shards, or of all, by `<topic id>/<shard>`. */
+export async function headsOf(meta: Meta, topicId?: string): Promise<Map<string, HeadRow>> {
+  const heads = new Map<string, HeadRow>();
+  for await (const { key, value } of rowsOf(meta, topicId === undefined ? 'shard/' : `shard/${topicId}/`))
+    heads.set(key.slice('shard/'.length), headCodec.decode(value, key));
+  return heads;
 }
 
 function isSmallPart({ shards }: Shards, indexes: readonly number[]): boolean {

@@ -9,7 +9,8 @@ import type { Meta } from '../meta/port.ts';
 import type { Put } from '../meta/put-all.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { CHAINS, type SegmentRow, segmentCodec, segmentIdPrefix, segmentKey } from './chain.ts';
+import { type SegmentRow, segmentIdPrefix, segmentKey } from './chain.ts';
+import { readTopicSegments } from './read-chains.ts';
 
 export const REFERENCES = 'cluster/references/';
 
@@ -61,11 +62,8 @@ export function creatorKey(id: string): string {
 /** The ids of those segments that are still in the chain that created them. */
 export async function inCreatorsChains(meta: Meta, references: readonly StoredReference[]): Promise<Set<string>> {
   const ids = new Set<string>();
-  for (const topicId of new Set(references.map(({ reference }) => creatorKey(reference.row.id).split('/')[1])))
-    for await (const { key, value } of rowsOf(meta, `${CHAINS}${topicId}/`)) {
-      const { id, state } = segmentCodec.decode(value, key);
-      if (state === 'SEALED') ids.add(id);
-    }
+  for (const topicId of new Set(references.map(({ reference }) => creatorKey(reference.row.id).split('/')[1] ?? '')))
+    for (const { id, state } of (await readTopicSegments(meta, topicId)).keys()) if (state === 'SEALED') ids.add(id);
   return ids;
 }
 

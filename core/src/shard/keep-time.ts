@@ -17,13 +17,18 @@ export class KeepTime {
     this.#options = options;
   }
 
+  /** As of the last refresh. */
+  get ms(): number {
+    return this.#keep?.keepMs ?? 0;
+  }
+
   /** Reads Meta. @returns how long a removal that happens now is kept; 0 if it is not */
   async refresh(): Promise<number> {
     const { meta, clock, format } = this.#options;
     // nodes of the first format would serve a deleted topic, and erase what is below a log start
     this.#keep = format?.() === FIRST_FORMAT ? undefined : await readKeep(meta);
     this.#isKnown = true;
-    return this.keeps(clock.wall()) ? (this.#keep?.keepMs ?? 0) : 0;
+    return this.keeps(clock.wall()) ? this.ms : 0;
   }
 
   /** Like {@link keeps}, for upkeep. It waits for Meta only before it answers false. */

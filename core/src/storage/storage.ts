@@ -52,7 +52,7 @@ import { erasureDelayMs } from '../shard/write/segment-age.ts';
 import type { Shard, ShardOffsets } from '../shard.ts';
 import type { Topic, TopicOverrides } from '../topic.ts';
 import { LossAcceptance } from '../topics/accept-losses.ts';
-import { TopicChanges, unknownTopic } from '../topics/changes.ts';
+import { changedConcurrently, TopicChanges, unknownTopic } from '../topics/changes.ts';
 import { droppedBytes } from '../topics/dropped-segments.ts';
 import { KeptSegments } from '../topics/kept-segments.ts';
 import { allowLastReads } from '../topics/last-reads.ts';
@@ -336,12 +336,12 @@ class NodeStorage implements InternalStorage {
     const remove = async (): Promise<void> => {
       const { keptTopics } = this.services;
       const mayBeKept = !options?.isFinal && !options?.erase && canUndo(this.#environment, topic);
-      if (mayBeKept && (await keptTopics.isOn())) await keptTopics.beforeDeletion(topic);
+      const isKept = mayBeKept && (await keptTopics.isOn());
+      if (isKept) await keptTopics.beforeDeletion(topic);
       // during the wait, another request may have deleted the topic and a new one may have taken its name
       if (this.topic(name)?.id !== topic.id) throw unknownTopic(name);
-      if (options?.ifUnchanged === true && this.topic(name) !== topic)
-        throw new StorageError('META_GUARD_FAILED', `topic ${name} was changed concurrently`, { retryable: true });
-      await this.#changes.delete(name, options);
+      if (options?.ifUnchanged === true && this.topic(name) !== topic) throw changedConcurrently(name);
+      await this.#changes.delete(name, isKept ? 'undo' : options?.erase ? 'nothing' : 'backups');
       await this.#manifests.waitUntilListed(topic);
       this.#background.runFor('upkeep', topic.id);
     };

@@ -8,7 +8,6 @@ import { refuseLocalTopic } from '../membership/local-topics.ts';
 import type { Put } from '../meta/put-all.ts';
 import { isStorageError, messageWithHint, StorageError } from '../runtime/errors.ts';
 import { deletesMore } from '../settings/deletes-more.ts';
-import type { DeleteOptions } from '../settings/hold.ts';
 import {
   DEFAULT_INTERNAL_SHARDS,
   existingInternalShards,
@@ -21,7 +20,7 @@ import { mergeOverrides, resolveSettings } from '../settings/settings.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
 import { canUndo } from '../shard/upkeep/removals.ts';
 import type { Topic, TopicOverrides } from '../topic.ts';
-import { commitDeletion, untilSealed, withoutUndo } from './deleted-topics.ts';
+import { commitDeletion, finalRow, untilSealed } from './deletion.ts';
 import { deletedRow, recreatedRow } from './kept-topics.ts';
 import { checkMirrorChanges, checkMirrorEngines } from './mirrored/refusal.ts';
 import { rememberCompaction } from './mirrored/settings.ts';
@@ -143,6 +142,7 @@ export class TopicChanges {
     options: CreateTopicOptions,
     absent: readonly string[] = [name],
     mirror?: MirrorRow,
+    tries = 1,
   ): Promise<Topic> {
     const overrides = mergeOverrides({}, options.overrides ?? {});
     const { settings } = resolveSettings(name, overrides, this.#table.policy);
@@ -182,8 +182,9 @@ export class TopicChanges {
     // the caller may want to use the topic, and the watch may not have delivered it yet
     await this.#load(name);
     const isDeleted = this.#table.get(name) === undefined && this.#table.stored.get(name) !== undefined;
-    if (isDeleted) return await this.#create(name, options, absent, mirror);
-    throw new StorageError('TOPIC_EXISTS', `topic ${name} exists already`);
+    if (!isDeleted) throw new StorageError('TOPIC_EXISTS', `topic ${name} exists already`);
+    if (tries >= MAX_TRIES) throw changedConcurrently(name);
+    return await this.#create(name, options, absent, mirror, tries + 1);
   }
 
   /** @returns undefined if the deleted topic's row has changed */
@@ -344,32 +345,32 @@ export class TopicChanges {
       guards: [{ key: topicKey(name), revision }],
       puts: [{ key: topicKey(name), value: topicCodec.encode(row) }, ...others],
     });
-    if (!result.ok)
-      throw new StorageError('META_GUARD_FAILED', `topic ${name} was changed concurrently`, {
-        retryable: true,
-      });
+    if (!result.ok) throw changedConcurrently(name);
     return this.#table.put(row, result.revision);
   }
 
-  async delete(name: string, { erase = false, isFinal = erase }: DeleteOptions = {}): Promise<void> {
+  /** @param keeps the whole topic for an undo, the segments that backups need, or nothing */
+  async delete(name: string, keeps: 'undo' | 'backups' | 'nothing'): Promise<void> {
     const known = this.#table.get(name);
     if (known === undefined) throw unknownTopic(name);
     if (known.topic.internal && !isHeldTopic(name))
       throw new StorageError('TOPIC_INVALID', `brokers keep their state in ${name}: it cannot be deleted`);
     refuseIfProtected(known.topic);
-    const { keepTime, clock } = this.#environment;
-    if (!isFinal && canUndo(this.#environment, known.topic) && (await keepTime.refresh()) > 0) {
+    const { clock } = this.#environment;
+    if (keeps === 'undo') {
       const retired = known.row.promoted ? [{ key: retiredKey(name), value: topicCodec.encode(known.row) }] : [];
       return void (await this.#replace(deletedRow(known.row, Math.floor(clock.wall())), known.revision, retired));
     }
-    const row = withoutUndo(known.row, erase);
+    const row = finalRow(known.row, keeps === 'backups');
     const result = await commitDeletion(this.#environment, { row, key: topicKey(name), revision: known.revision });
-    if (!result.ok)
-      throw new StorageError('META_GUARD_FAILED', `topic ${name} was changed concurrently`, {
-        retryable: true,
-      });
+    if (!result.ok) throw changedConcurrently(name);
     this.#table.remove(name, result.revision);
   }
+}
+
+/** @returns META_GUARD_FAILED */
+export function changedConcurrently(name: string): StorageError {
+  return new StorageError('META_GUARD_FAILED', `topic ${name} was changed concurrently`, { retryable: true });
 }
 
 /** @returns TOPIC_UNKNOWN */

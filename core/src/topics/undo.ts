@@ -1,13 +1,13 @@
 /** Finds the deletions, trims and lowered retentions that can be undone, and undoes them. */
-import { readKeep } from '../chain/backed-up.ts';
-import { CHAINS, type HeadRow, headCodec, NEW_HEAD, type SegmentRow, segmentCodec } from '../chain/chain.ts';
+import { type HeadRow, NEW_HEAD, type SegmentRow } from '../chain/chain.ts';
+import { headsOf, readTopicSegments } from '../chain/read-chains.ts';
 import { keptFrom } from '../chain/removals.ts';
 import type { MetaMutation } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { sleep } from '../runtime/async/sleep.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { Topic } from '../topic.ts';
-import { giveUpDeleted, instancesOf } from './deleted-topics.ts';
+import { giveUpDeleted, instancesOf } from './deletion.ts';
 import type { KeptSegments } from './kept-segments.ts';
 import { undoneRow } from './kept-topics.ts';
 import { originalOf } from './restored-start.ts';
@@ -63,20 +63,20 @@ export class Undo {
 
   /** Newest first. @param wanted a name or an id */
   async list(wanted?: string): Promise<Kept[]> {
-    const { meta } = this.#environment;
-    const [keepMs, found] = [(await readKeep(meta))?.keepMs ?? 0, [] as Kept[]];
-    const allHeads = wanted === undefined ? await this.#heads('') : undefined;
+    const { meta, keepTime } = this.#environment;
+    await keepTime.refresh();
+    const found: Kept[] = [];
+    const allHeads = wanted === undefined ? await headsOf(meta) : undefined;
     const add = async (row: TopicRow, revision: number, state: Kept['state']): Promise<void> => {
-      const byShard = allHeads ?? (await this.#heads(`${row.id}/`));
+      const byShard = allHeads ?? (await headsOf(meta, row.id));
       const heads = Array.from({ length: row.shards }, (_, shard) => byShard.get(`${row.id}/${shard}`) ?? NEW_HEAD);
       const { deletedAt, recreated, turn = 0 } = row.undo ?? {};
       // a shard that is down has yet to apply the latest undo
       const current = heads.filter((head) => recreated !== undefined || (head.turn ?? 0) >= turn);
       const times = [deletedAt, recreated?.deletedAt, ...current.map(({ removals }) => removals?.[0]?.at)];
       const at = Math.min(...times.filter((time): time is number => time !== undefined && this.#isKept(time)));
-      if (Number.isFinite(at)) found.push({ row, revision, state, at, until: at + keepMs, heads });
+      if (Number.isFinite(at)) found.push({ row, revision, state, at, until: at + keepTime.ms, heads });
     };
-    await this.#environment.keepTime.refresh();
     const named = wanted === undefined ? undefined : await meta.get(topicKey(wanted));
     for await (const { key, value, revision } of wanted === undefined ? rowsOf(meta, TOPICS) : named ? [named] : []) {
       const row = topicCodec.decode(value, key);
@@ -93,8 +93,8 @@ export class Undo {
   /** The offsets that would come back, and about their size. */
   async amountOf({ row: { id, undo }, state, heads }: Kept): Promise<Record<'records' | 'bytes', number>> {
     const amount = { records: 0, bytes: 0 };
-    for await (const { key, value } of rowsOf(this.#environment.meta, `${CHAINS}${id}/`)) {
-      const [row, head] = [segmentCodec.decode(value, key), heads[Number(key.split('/')[2])] ?? NEW_HEAD];
+    for (const [row, shard] of await readTopicSegments(this.#environment.meta, id)) {
+      const head = heads[shard] ?? NEW_HEAD;
       if (row.state !== 'SEALED' && row.state !== 'OPEN') continue;
       const isWhole = state !== 'removed' || (undo?.recreated !== undefined && (head.turn ?? 0) < undo.turn);
       const records = recordsBetween(row, keptFrom(head), isWhole ? Math.max(row.end, head.logStart) : head.logStart);
@@ -109,10 +109,8 @@ export class Undo {
     const rows: SegmentRow[] = [];
     if ((await this.#environment.keepTime.refresh()) === 0) return rows;
     for (const { row: topic, state, heads } of await this.list())
-      for await (const { key, value } of rowsOf(this.#environment.meta, `${CHAINS}${topic.id}/`)) {
-        const [row, head] = [segmentCodec.decode(value, key), heads[Number(key.split('/')[2])] ?? NEW_HEAD];
-        if (row.state === 'SEALED' && (state !== 'removed' || row.end <= head.logStart)) rows.push(row);
-      }
+      for (const [row, shard] of await readTopicSegments(this.#environment.meta, topic.id))
+        if (row.state === 'SEALED' && (state !== 'removed' || row.end <= (heads[shard]?.logStart ?? 0))) rows.push(row);
     return rows;
   }
 
@@ -127,10 +125,10 @@ export class Undo {
 
   /** Waits briefly until the shards that have records follow the topic's latest turn. @returns those that do not */
   async untilApplied({ id, undo }: Topic): Promise<number[]> {
-    const { clock, signal } = this.#environment;
+    const { meta, clock, signal } = this.#environment;
     const turn = undo?.turn ?? 0;
     for (const until = clock.monotonic() + SHARDS_TIMEOUT_MS; ; await sleep(this.#environment, POLL_MS)) {
-      const behind = [...(await this.#heads(`${id}/`))].filter(([, head]) => (head.turn ?? 0) < turn);
+      const behind = [...(await headsOf(meta, id))].filter(([, head]) => (head.turn ?? 0) < turn);
       const isSeen = (this.#table.stored.byId(id)?.row.undo?.turn ?? turn) >= turn;
       if ((behind.length === 0 && isSeen) || signal.aborted || clock.monotonic() >= until)
         return behind.map(([name]) => Number(name.slice(id.length + 1))).sort((a, b) => a - b);
@@ -167,14 +165,6 @@ export class Undo {
 
   #isKept(at: number): boolean {
     return this.#environment.keepTime.keeps(at);
-  }
-
-  /** By `<topic id>/<shard>`. */
-  async #heads(prefix: string): Promise<Map<string, HeadRow>> {
-    const heads = new Map<string, HeadRow>();
-    for await (const { key, value } of rowsOf(this.#environment.meta, `shard/${prefix}`))
-      heads.set(key.slice('shard/'.length), headCodec.decode(value, key));
-    return heads;
   }
 }
 

@@ -1,9 +1,9 @@
 /** What a topic is copied from, when a restore cannot be an undo: a snapshot, or the shards of a deleted topic. */
-import { chainPrefix, liveSegments, type SegmentRow, segmentCodec } from '../../chain/chain.ts';
+import { liveSegments, type SegmentRow } from '../../chain/chain.ts';
+import { readChains } from '../../chain/read-chains.ts';
 import { readReferences, type StoredReference } from '../../chain/references.ts';
 import { keptFrom } from '../../chain/removals.ts';
 import type { Meta } from '../../meta/port.ts';
-import { rowsOf } from '../../meta/rows-of.ts';
 import type { TopicPolicy } from '../../settings/policy.ts';
 import { topicOf } from '../../topics/table.ts';
 import type { Kept } from '../../topics/undo.ts';
@@ -31,9 +31,9 @@ export async function snapshotSource(meta: Meta, { folder, manifest, saved }: Fo
 export async function deletedSource(meta: Meta, policy: TopicPolicy, { row, heads }: Kept): Promise<Source> {
   const { id, name, overrides, undo: { deletedAt: takenAt = 0 } = {} } = row;
   const [shards, segments] = [[] as SavedShard[], new Map<number, SavedSegment[]>()];
+  const chains = await readChains(meta, row, [...heads.keys()]);
   for (const [shard, head] of heads.entries()) {
-    const all: SegmentRow[] = [];
-    for await (const { key, value } of rowsOf(meta, chainPrefix(id, shard))) all.push(segmentCodec.decode(value, key));
+    const all = chains.get(shard) ?? [];
     const rows = liveSegments(all).filter(({ end }) => end > keptFrom(head));
     const [first, last] = [rows[0], rows.at(-1)];
     const logStart = Math.max(keptFrom(head), first?.erasedTo ?? first?.base ?? head.logStart);

@@ -14,7 +14,7 @@ import { isInternal } from '../../settings/internal.ts';
 import { mergeOverrides } from '../../settings/settings.ts';
 import type { InternalStorage } from '../../storage/interface.ts';
 import type { Topic } from '../../topic.ts';
-import { untilSealed } from '../../topics/deleted-topics.ts';
+import { untilSealed } from '../../topics/deletion.ts';
 import { originalAnnotation, restoreAnnotations, restoreTimeAnnotation } from '../../topics/restored-start.ts';
 import { deletingKey, restoringKey, type TopicRow, topicCodec, topicKey, topicOf } from '../../topics/table.ts';
 import type { Kept } from '../../topics/undo.ts';

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { isStorageError, StorageError } from '../../runtime/errors.ts';
 import { SETTING_PATHS, valueAt } from '../../settings/settings.ts';
 import type { InternalStorage } from '../../storage/interface.ts';
-import { untilSealed } from '../../topics/deleted-topics.ts';
+import { untilSealed } from '../../topics/deletion.ts';
 import { checkShardLimit } from '../../topics/shard-limit.ts';
 import { topicOf } from '../../topics/table.ts';
 import type { Kept } from '../../topics/undo.ts';
