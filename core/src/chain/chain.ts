@@ -32,7 +32,7 @@ export interface HeadRow {
   /** Wall time of the oldest trim whose records may still be in a segment of the chain. */
   readonly trimmedAt?: number | undefined;
   /** The wall times of the latest explicit trim, and of the latest that was no routine; how many came in a row. */
-  readonly trims?: { readonly last: number; readonly unusual: number; readonly count: number };
+  readonly trims?: { readonly last: number; readonly unusual: number; readonly count: number } | undefined;
   /** The latest gaps that were copied from another log. They lie within sealed segments, so no row shows them. */
   readonly copiedGaps?: readonly { readonly base: number; readonly end: number }[];
   readonly mirror?: MirrorHead;

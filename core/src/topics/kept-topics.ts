@@ -44,7 +44,13 @@ export function undoneRow(
   const expiryWith = (changes: TopicOverrides): Expiry =>
     expiryOf(topicOf({ ...row, overrides: mergeOverrides(own, changes) }, policy).settings);
   const wanted = expiries.reduce(widest, expiryWith({}));
-  const undone = { ...row, overrides: own, undo: { turn: turn + 1 } };
+  const { oldest, ...lowered } = row.lowered ?? {};
+  const undone = {
+    ...row,
+    overrides: own,
+    lowered: oldest === undefined ? row.lowered : lowered,
+    undo: { turn: turn + 1 },
+  };
   if (!expiresSooner(wanted, expiryWith({}))) return undone;
   const inherited = expiryWith({ retention: { ms: null, bytes: null }, cleanup: null });
   const overrideOf = <T>(read: (expiry: Expiry) => T): T | null | undefined =>

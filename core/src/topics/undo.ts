@@ -90,6 +90,15 @@ export class Undo {
     return found.sort((a, b) => (b.row.undo?.deletedAt ?? b.at) - (a.row.undo?.deletedAt ?? a.at));
   }
 
+  /** The wall time of the topic's latest trim, purge or change that deletes more, unless that has been undone. */
+  async lastRemovalAt(name: string): Promise<number | undefined> {
+    const row = this.#table.get(name)?.row;
+    if (row === undefined) return undefined;
+    const heads = await headsOf(this.#environment.meta, row.id);
+    const lowered = Math.max(0, ...Object.values(row.lowered ?? {}));
+    return heads.values().reduce((at, { trims }) => Math.max(at, trims?.last ?? 0), lowered) || undefined;
+  }
+
   /** The offsets that would come back, and about their size. */
   async amountOf({ row: { id, undo }, state, heads }: Kept): Promise<Record<'records' | 'bytes', number>> {
     const amount = { records: 0, bytes: 0 };

@@ -2,7 +2,8 @@
  * Decides what `topic restore` does. It undoes what can be undone, and otherwise makes a copy:
  *
  *     no option    the undo; else a copy of the deleted topic that has lost its name; else of the newest snapshot
- *     --as         a copy of the latest deleted topic; else of the last snapshot before any removal
+ *     --as         a copy of the latest deleted topic; else of the last snapshot before the removals that are kept,
+ *                  or before the latest one that is not; else of the newest
  *     --at         a copy of the newest snapshot up to that time
  */
 import { StorageError } from '../../runtime/errors.ts';

@@ -152,7 +152,9 @@ export class TopicRestores {
       const isSame = ({ id }: SavedTopic): boolean => id === source.saved.id;
       return { source, found: await findTopic(store, { meta, cluster }, isSame, source.takenAt) };
     }
-    const found = await findTopic(store, { meta, cluster }, (saved) => saved.name === name, plan.until);
+    const upTo = (until?: number) => findTopic(store, { meta, cluster }, (saved) => saved.name === name, until);
+    const removedAt = plan.until === undefined && (await storage.services.keptTopics.lastRemovalAt(name));
+    const found = (removedAt && (await upTo(removedAt))) || (await upTo(plan.until));
     if (found !== undefined) return { source: await snapshotSource(meta, found), found };
     const when = plan.until === undefined ? '' : ` up to ${new Date(plan.until).toISOString()}`;
     throw new RobustError('SNAPSHOT_UNKNOWN', `no snapshot${when} has the topic ${name}`, {

@@ -154,6 +154,33 @@ test.each(['trim', 'retention'])('without a time, a copy goes back before the %s
   expect(await keysOf(world, 'newest')).toContain('later');
 });
 
+test.each(['trim', 'retention', 'compaction'])(
+  'a copy goes back before a %s that cannot be undone, while a snapshot from then exists',
+  async (mistake) => {
+    const world = await backedUp(KINDS.journal, { keepsDeleted: mistake === 'compaction' });
+    if (mistake === 'compaction') await world.clock.run(world.storage().alterTopic('orders', { cleanup: 'compact' }));
+    else await world.commit(mistake);
+    await world.clock.run(world.storage().alterTopic('orders', { retention: { ms: -1 } }));
+    await world.write('orders', 'later');
+    await world.pass(2 * MINUTE);
+    await world.backup.restoreTopic('orders', { as: 'copy' });
+    expect(await keysOf(world, 'copy')).toEqual(KEYS);
+    await world.wait(9 * DAY);
+    await world.backup.restoreTopic('orders', { as: 'newest' });
+    expect(await keysOf(world, 'newest')).toContain('later');
+  },
+);
+
+test.each(['trim', 'retention'])('a copy does not go back before a %s that was undone', async (mistake) => {
+  const world = await backedUp(KINDS.journal);
+  await world.commit(mistake);
+  await world.backup.restoreTopic('orders');
+  await world.write('orders', 'later');
+  await world.pass(2 * MINUTE);
+  await world.backup.restoreTopic('orders', { as: 'copy' });
+  expect(await keysOf(world, 'copy')).toEqual([...KEYS, 'later']);
+});
+
 test('a topic whose records had expired comes back empty, with its latest settings', async () => {
   const world = await backedUp({ retention: { ms: 5 * MINUTE } });
   await world.wait(30 * MINUTE, 5 * MINUTE);
