@@ -20,6 +20,8 @@ export interface Reference {
   readonly row: SegmentRow;
   /** The topic's name, and the wall time at which it lost the records. `until` applies if Meta has no `Keep`. */
   readonly kept?: { readonly name: string; readonly since: number; readonly until: number };
+  /** An earlier removal had taken the segment's records below this offset. They are erased when that one ends. */
+  readonly removedTo?: number;
   /** It no longer needs the segment. The row stays until the segment is deleted. */
   readonly isReleased?: true;
 }

@@ -1,16 +1,24 @@
 /** Moves segments that no shard has out of objects that they share with deleted data, so that those can be deleted. */
 import { headCodec, headKey, NEW_HEAD, type SegmentRow, segmentCodec, segmentId, segmentKey } from '../chain/chain.ts';
 import type { MetaGuard } from '../meta/port.ts';
+import { Pace } from '../runtime/async/pace.ts';
+import { dropTrimmed } from '../shard/compaction/drop-trimmed.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
 import { chunksOf } from '../shard/read/chunks-of.ts';
 import { withReader } from '../shard/read/with-reader.ts';
 import { deleteSegment } from '../shard/upkeep/deletion.ts';
-import { isNeighbor } from '../shard/upkeep/erasure.ts';
+import { isNeighbor, replayTo } from '../shard/upkeep/erasure.ts';
 import { readBack } from '../shard/upkeep/read-back.ts';
 
-export async function copyIsolated(environment: ShardEnvironment, row: SegmentRow, id: string): Promise<void> {
+/** @param from the copy has no records below it. @returns the copy's row */
+export async function copyIsolated(
+  environment: ShardEnvironment,
+  row: SegmentRow,
+  id: string,
+  from?: number,
+): Promise<SegmentRow> {
   const { engine } = instanceOf(environment, row.instance);
-  await withReader(engine.openReader(row.id), async (reader) => {
+  return await withReader(engine.openReader(row.id), async (reader) => {
     const { base, end, epoch, bytes } = row;
     const options = {
       base,
@@ -18,11 +26,14 @@ export async function copyIsolated(environment: ShardEnvironment, row: SegmentRo
       epoch,
       bytes,
       uid: environment.random.uuid(),
-      state: await reader.state(),
+      state: await (from === undefined ? reader.state() : replayTo(reader, row, from)),
       config: {},
     };
-    const result = await engine.ingest(id, { ...options, isolated: true }, chunksOf(reader, base, end));
+    const all = chunksOf(reader, base, end);
+    const chunks = from === undefined ? all : dropTrimmed(all, from, new Pace(environment.clock));
+    const result = await engine.ingest(id, { ...options, isolated: true }, chunks);
     await readBack(engine, id, { ...options, ...result });
+    return { ...row, id, bytes: result.bytes, crc: result.crc, ...(from !== undefined && { erasedTo: from }) };
   });
 }
 

@@ -1,6 +1,6 @@
 /** Ends the references to segments (`chain/references.ts`), and deletes each segment after its last user. */
 import { forgetRetentions, isStillKept, readKeep } from '../chain/backed-up.ts';
-import { type SegmentRow, segmentId, segmentIdPrefix, segmentKey } from '../chain/chain.ts';
+import { headCodec, headKey, type SegmentRow, segmentId, segmentIdPrefix, segmentKey } from '../chain/chain.ts';
 import {
   creatorKey,
   inCreatorsChains,
@@ -10,6 +10,7 @@ import {
   referencePut,
   type StoredReference,
 } from '../chain/references.ts';
+import { keptFrom } from '../chain/removals.ts';
 import { META_LIMITS } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { Loop } from '../runtime/async/loop.ts';
@@ -181,6 +182,7 @@ export class KeptSegments {
       try {
         if (inUse.length === 0 && !(await this.#delete(row))) failing.add(row.instance);
         else if (kept.length > 0 && isNeighbor(this.#environment, row)) await this.#isolate(row, kept);
+        else for (const one of kept) await this.#eraseRemoved(one);
       } catch (error) {
         failing.add(row.instance);
         if (!isStorageError(error, 'CLOSED'))
@@ -231,19 +233,30 @@ export class KeptSegments {
     return true;
   }
 
+  /** A later removal keeps a segment for longer, but not the records that its shard has given up of an earlier one. */
+  async #eraseRemoved(one: StoredReference): Promise<void> {
+    const { topicId, shard, row, removedTo = 0 } = one.reference;
+    const erasedTo = row.erasedTo ?? row.base;
+    const head = removedTo > erasedTo && (await this.#environment.meta.get(headKey(topicId, shard)));
+    const from = head ? Math.min(removedTo, keptFrom(headCodec.decode(head.value, head.key))) : 0;
+    if (from > erasedTo) await this.#isolate(row, [one], from);
+  }
+
   /** Moves a segment out of an object that it shares with deleted data, so that this object can be deleted. */
-  async #isolate(row: SegmentRow, kept: readonly StoredReference[]): Promise<void> {
+  async #isolate(row: SegmentRow, kept: readonly StoredReference[], from?: number): Promise<void> {
     const { random, meta } = this.#environment;
     const { engine } = instanceOf(this.#environment, row.instance);
     const id = segmentId(random.uuid(), 0, row.seq);
-    const copies = kept.map(({ reference }): Reference => ({ ...reference, row: { ...reference.row, id } }));
+    const copiesWith = (changes: Partial<SegmentRow>): Reference[] =>
+      kept.map(({ reference }) => ({ ...reference, row: { ...reference.row, ...changes } }));
     // after a crash, a later round deletes the copy
     await this.#commit(
       [],
-      copies.map((one) => ({ ...one, isReleased: true })),
+      copiesWith({ id }).map((one) => ({ ...one, isReleased: true })),
     );
     const intents = await readReferences(meta, id);
-    await copyIsolated(this.#environment, row, id);
+    const copy = await copyIsolated(this.#environment, row, id, from);
+    const copies = copiesWith(from === undefined ? { id } : copy);
     const released = kept.map(({ reference }): Reference => ({ ...reference, isReleased: true }));
     if (!(await this.#commit([...intents, ...kept], [...copies, ...released]))) await engine.delete(id);
   }

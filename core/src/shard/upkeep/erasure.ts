@@ -11,6 +11,7 @@
 import { nextOffset } from '../../batch/header.ts';
 import type { HeadRow, SegmentRow } from '../../chain/chain.ts';
 import { keptFrom } from '../../chain/removals.ts';
+import type { SegmentReader } from '../../engine.ts';
 import { Pace } from '../../runtime/async/pace.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { Backoffs } from '../backoffs.ts';
@@ -153,10 +154,13 @@ export async function replace(
 /** The shard state after the batches that lie wholly below `offset`. Replaying the copy then gives the same result. */
 export async function stateAt(log: LogView, row: SegmentRow, offset: number): Promise<Uint8Array> {
   if (offset === row.end && row.endState !== undefined) return Buffer.from(row.endState, 'base64');
-  return await useSegment(log, row, async (reader) => {
-    const state = ShardState.decode(await reader.state(), row.id);
-    for await (const { header, bytes, at } of batchesOf(reader, { from: row.base, end: offset }))
-      if (nextOffset(header) <= offset) state.apply(header, bytes, at, row.appendMaxTs);
-    return state.encode(row.appendMaxTs);
-  });
+  return await useSegment(log, row, (reader) => replayTo(reader, row, offset));
+}
+
+/** Like {@link stateAt}, for a segment that no shard has. */
+export async function replayTo(reader: SegmentReader, row: SegmentRow, offset: number): Promise<Uint8Array> {
+  const state = ShardState.decode(await reader.state(), row.id);
+  for await (const { header, bytes, at } of batchesOf(reader, { from: row.base, end: offset }))
+    if (nextOffset(header) <= offset) state.apply(header, bytes, at, row.appendMaxTs);
+  return state.encode(row.appendMaxTs);
 }

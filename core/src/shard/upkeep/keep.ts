@@ -24,7 +24,17 @@ export async function keepInLog(
   const expiredTo = ({ retention }: KnownRetention): number =>
     Math.max(log.logStart, rowsPastRetention(log, retention, wall).at(-1)?.end ?? 0);
   const withShards = new Map(rows.map((row) => [row, index]));
-  const puts = await keptRows(environment, topic, withShards, environment.clock.wall(), expiredTo);
+  const { logStart } = log;
+  // without an undo, the head does not say when an earlier removal ends
+  const hasEarlier = rows.some(({ base }) => base < logStart) && (await environment.keepTime.refresh()) > 0;
+  const puts = await keptRows(
+    environment,
+    topic,
+    withShards,
+    environment.clock.wall(),
+    expiredTo,
+    hasEarlier ? logStart : 0,
+  );
   // guarded, so that a former owner cannot renew what its successor has kept
   await log.store.putAll(puts);
 }
@@ -56,6 +66,7 @@ export async function keptRows(
   rows: ReadonlyMap<SegmentRow, number>,
   lostAt: number,
   expiredTo = (_known: KnownRetention): number => 0,
+  removedTo = 0,
 ): Promise<Put[]> {
   const inStores = [...rows].filter(([{ state, bytes, instance }]) => {
     const mayKeep = engines.get(instance)?.engine.shelf !== undefined && !shortage.isStoreFull(instance);
@@ -68,5 +79,5 @@ export async function keptRows(
   const needs = known.map((one) => ({ until: one.until ?? Infinity, from: expiredTo(one) }));
   return inStores
     .filter(([row]) => needs.some(({ until, from }) => firstAppendAt(row) <= until && row.end > from))
-    .map(([row, shard]) => referencePut({ topicId, shard, row, kept }));
+    .map(([row, shard]) => referencePut({ topicId, shard, row, kept, ...(row.base < removedTo && { removedTo }) }));
 }

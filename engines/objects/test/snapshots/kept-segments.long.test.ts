@@ -63,6 +63,24 @@ test('a frozen owner that comes back does not renew the time for which trimmed r
   expect(world.inStore('first')).toBe(false);
 });
 
+test.each([-1, 7 * DAY])(
+  'a second trim does not keep the records of the first longer, with retention %i',
+  async (ms) => {
+    const world = await backedUp({ engine: 'lake', retention: { ms } });
+    const trim = (before) => world.clock.run(world.cluster.shard('orders', 0).shard.trim(before));
+    await trim(1);
+    await world.wait(4 * DAY);
+    const until = world.clock.wall();
+    await trim(KEYS.length);
+    await world.wait(2 * DAY);
+    expect(await keysOf(await world.backup.restored({ until: world.at }), 'orders')).toEqual(KEYS);
+    await world.wait(2 * DAY, HOUR);
+    expect(['first', 'second'].map(world.inStore)).toEqual([false, true]);
+    for (const takesOver of [false, true])
+      expect(await keysOf(await world.backup.restored({ until, takesOver }), 'orders')).toEqual(KEYS.slice(1));
+  },
+);
+
 test('expired records are not kept when the deletion clock is corrected while they are deleted', async () => {
   const world = await backedUp({ ...ON_BUCKET, retention: { ms: HOUR } });
   const { log } = world.cluster.shard('orders', 0).shard;
