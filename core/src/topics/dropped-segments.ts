@@ -3,18 +3,21 @@
  * manifest lists them, and so for as long as their store is down.
  */
 import { segmentCodec } from '../chain/chain.ts';
+import { headsOf } from '../chain/read-chains.ts';
 import { keptOnly, readReferences } from '../chain/references.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { dropCodec } from '../shard/upkeep/drops.ts';
 import { intentCodec } from '../shard/upkeep/rewrite.ts';
-import { topicCodec } from './table.ts';
+import { TOPICS, topicCodec } from './table.ts';
 
 export interface DroppedSegment {
   /** Its row in Meta. */
   readonly key: string;
   /** 0 if the row has no size. */
   readonly bytes: number;
+  /** The segment's id, if it is kept for backups. */
+  readonly keptId?: string;
 }
 
 export async function droppedSegments(meta: Meta, instance: string): Promise<DroppedSegment[]> {
@@ -34,7 +37,10 @@ export async function droppedSegments(meta: Meta, instance: string): Promise<Dro
   }
   const references = (await readReferences(meta)).filter(({ reference }) => reference.row.instance === instance);
   const kept = keptOnly(references);
-  for (const one of references) found.push({ key: one.key, bytes: kept.has(one) ? one.reference.row.bytes : 0 });
+  for (const one of references) {
+    const { id, bytes } = one.reference.row;
+    found.push(kept.has(one) ? { key: one.key, bytes, keptId: id } : { key: one.key, bytes: 0 });
+  }
   return found;
 }
 
@@ -44,11 +50,34 @@ export async function droppedSegments(meta: Meta, instance: string): Promise<Dro
  */
 export async function droppedBytes(meta: Meta, instance: string): Promise<number> {
   const sizes = new Map<string, number>();
+  /** By segment id: its shard as `<topic id>/<shard>`, and its end. */
+  const chained = new Map<string, readonly [string, number]>();
   for await (const { key, value } of rowsOf(meta, 'chain/')) {
     const row = segmentCodec.decode(value, key);
     // a copy that is kept for `archive.keepLocal` counts as its topic's
     if (row.instance === instance && row.state === 'DELETING' && row.kept !== true) sizes.set(key, row.bytes);
+    if (row.instance === instance && row.state === 'SEALED')
+      chained.set(row.id, [key.split('/', 3).slice(1).join('/'), row.end]);
   }
-  for (const { key, bytes } of await droppedSegments(meta, instance)) sizes.set(key, bytes);
+  let logStarts: Map<string, number> | undefined;
+  for (const { key, bytes, keptId = '' } of await droppedSegments(meta, instance)) {
+    const [shard, end = 0] = chained.get(keptId) ?? [];
+    if (shard !== undefined) logStarts ??= await countedFrom(meta);
+    // after an undo or a trim within it, a segment that backups keep is also its topic's
+    if (shard === undefined || end <= (logStarts?.get(shard) ?? 0)) sizes.set(key, bytes);
+  }
   return [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0);
+}
+
+/** By `<topic id>/<shard>`: the offset from which a shard's segments count as its topic's. */
+async function countedFrom(meta: Meta): Promise<Map<string, number>> {
+  const deleted = new Set<string | undefined>();
+  for await (const { key, value } of rowsOf(meta, TOPICS)) {
+    const { id, undo } = topicCodec.decode(value, key);
+    if (undo?.deletedAt !== undefined) deleted.add(id);
+  }
+  const starts = [...(await headsOf(meta))].map(
+    ([shard, { logStart }]) => [shard, deleted.has(shard.split('/')[0]) ? Number.POSITIVE_INFINITY : logStart] as const,
+  );
+  return new Map(starts);
 }

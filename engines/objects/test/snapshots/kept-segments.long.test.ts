@@ -81,6 +81,16 @@ test.each([-1, 7 * DAY])(
   },
 );
 
+test.each(['trim', 'deletion'])('after a %s is undone, its records no longer count as deleted', async (mistake) => {
+  const world = await backedUp(ON_BUCKET);
+  const deletedBytes = () => world.clock.run(world.storage().unerasedBytes('lake'));
+  await world.commit(mistake);
+  await world.wait(DAY);
+  expect(await deletedBytes()).toBeGreaterThan(6000);
+  await world.backup.restoreTopic('orders');
+  expect(await deletedBytes()).toBe(0);
+});
+
 test('expired records are not kept when the deletion clock is corrected while they are deleted', async () => {
   const world = await backedUp({ ...ON_BUCKET, retention: { ms: HOUR } });
   const { log } = world.cluster.shard('orders', 0).shard;
