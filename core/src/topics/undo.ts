@@ -6,6 +6,7 @@ import type { MetaMutation } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { sleep } from '../runtime/async/sleep.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
+import { withPendingRemoval } from '../shard/upkeep/removals.ts';
 import type { Topic } from '../topic.ts';
 import { giveUpDeleted, instancesOf } from './deletion.ts';
 import type { KeptSegments } from './kept-segments.ts';
@@ -69,7 +70,10 @@ export class Undo {
     const allHeads = wanted === undefined ? await headsOf(meta) : undefined;
     const add = async (row: TopicRow, revision: number, state: Kept['state']): Promise<void> => {
       const byShard = allHeads ?? (await headsOf(meta, row.id));
-      const heads = Array.from({ length: row.shards }, (_, shard) => byShard.get(`${row.id}/${shard}`) ?? NEW_HEAD);
+      const topic = this.#table.stored.byId(row.id)?.topic;
+      const heads = Array.from({ length: row.shards }, (_, shard) =>
+        withPendingRemoval(this.#environment, byShard.get(`${row.id}/${shard}`) ?? NEW_HEAD, topic),
+      );
       const { deletedAt, recreated, turn = 0 } = row.undo ?? {};
       // a shard that is down has yet to apply the latest undo
       const current = heads.filter((head) => recreated !== undefined || (head.turn ?? 0) >= turn);

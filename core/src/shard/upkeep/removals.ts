@@ -32,6 +32,13 @@ export function isBehind(head: HeadRow, topic: Topic): boolean {
   return (head.turn ?? 0) < (topic.undo?.turn ?? 0) || hasOtherExpiry;
 }
 
+/** Adds the lowered retention that a shard has yet to notice, because it is not open or its owner is down. */
+export function withPendingRemoval(environment: ShardEnvironment, head: HeadRow, topic: Topic | undefined): HeadRow {
+  const { expiry, logStart, removals = [] } = head;
+  if (!expiry || !topic || !expiresSooner(expiry, topic.settings) || !canUndo(environment, topic)) return head;
+  return { ...head, removals: [...removals, { from: logStart, at: Math.floor(environment.clock.wall()), expiry }] };
+}
+
 /** Whether the log still begins with the records of a deleted topic that a client has created again. */
 export function awaitsCut({ store, topic: { undo } }: Pick<LogView, 'store' | 'topic'>): boolean {
   return undo?.recreated !== undefined && (store.head.turn ?? 0) < undo.turn;

@@ -173,6 +173,19 @@ test.each([
   expect(await keysOf(world, 'orders')).toEqual(KEYS);
 });
 
+test('a lowered retention is undone before any shard has noticed it', async () => {
+  const world = await backedUp({}, { everyMs: DAY });
+  world.cluster.running[0].process.kill();
+  await world.cluster.start(1);
+  await world.clock.run(MISTAKES.retention(world));
+  expect(await world.backup.restoreTopic('orders')).toMatchObject({ isUndo: true });
+  await world.wait(HOUR);
+  expect([await keysOf(world, 'orders'), world.storage().topic('orders').settings.retention.ms]).toEqual([
+    KEYS,
+    7 * DAY,
+  ]);
+});
+
 test('an undo does not lower a retention that was raised since', async () => {
   const world = await backedUp({});
   await world.commit('retention');
