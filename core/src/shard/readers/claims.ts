@@ -29,6 +29,8 @@ export interface Question {
   readonly before: number;
   /** The built-in retention and a work queue wait for the claims. A written retention only reports their loss. */
   readonly purpose: 'built-in' | 'work-queue' | 'written';
+  /** The retention has been lowered, and an undo can still bring back what it deletes. */
+  readonly isUndoable?: boolean;
   /** An operator waits for the answer, so the question does not wait for the pause between surveys. */
   readonly isUrgent?: boolean;
 }

@@ -1,5 +1,6 @@
 /** Decides how much of what has expired may go, given what durable readers are still owed (`../readers/`). */
 import type { SegmentRow } from '../../chain/chain.ts';
+import { expiresSooner } from '../../chain/removals.ts';
 import { retainedFrom } from '../../chain/retained-from.ts';
 import { settlesWithin } from '../../runtime/async/timeout.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
@@ -36,8 +37,9 @@ export async function unowedEnd(log: LogView, wall: number): Promise<number> {
   const writtenEnd = Math.min(last.end, rowsPastRetention(log, written, wall).at(-1)?.end ?? 0);
   const isWritten = writtenEnd >= first.end;
   const { topic, index: shard } = log;
+  const isUndoable = log.store.head.removals?.some(({ expiry }) => expiresSooner(expiry, topic.settings));
   const question: Question = isWritten
-    ? { topic, shard, before: writtenEnd, purpose: 'written' }
+    ? { topic, shard, before: writtenEnd, purpose: 'written', ...(isUndoable && { isUndoable }) }
     : { topic, shard, before: last.end, purpose: 'built-in' };
   log.owed ??= { kept: new Map() };
   const state = log.owed;
