@@ -242,6 +242,7 @@ export class FakeShard implements Shard {
   unavailable: StorageError | undefined;
   epoch = 5;
   logStart = 0;
+  keptFrom: number | undefined;
   end = 0;
   /** The next appends fail with these errors, one each. */
   failures: StorageError[] = [];
@@ -341,7 +342,7 @@ export class FakeShard implements Shard {
   }
 
   async offsets(): Promise<ShardOffsets> {
-    return this.#offsets();
+    return { ...this.#offsets(), ...(this.keptFrom !== undefined && { keptFrom: this.keptFrom }) };
   }
 
   async offsetForTimestamp(timestamp: number): Promise<{ offset: number; timestamp: number } | undefined> {

@@ -78,6 +78,8 @@ export class ShardIndex {
   /** The runs that the row in Meta lists. `undefined` until it has been read. */
   #saved: readonly Run[] | undefined;
   #logStart = 0;
+  /** An undo may have lowered the log start to this offset since the last round. */
+  #keptFrom = 0;
   /** The next round indexes the log again from here. */
   #redoFrom = Number.POSITIVE_INFINITY;
   #round: { readonly done: Promise<void>; readonly began: number } | undefined;
@@ -115,6 +117,7 @@ export class ShardIndex {
     let found: number[] = [];
     let at = query.from;
     let searches = 0;
+    if (at < this.#logStart && this.#keptFrom < this.#logStart) return unindexed(query, this.#logStart);
     // the scan has to meet the removed offsets, because it reports them
     if (at < this.#logStart) [found, at] = [[at], this.#logStart];
     for (const part of [...this.#runs, this.#recent]) {
@@ -222,8 +225,8 @@ export class ShardIndex {
   async #catchUp(): Promise<void> {
     const { clock, shapes, maxDecompressedBytes } = this.#options;
     const { signal } = this.#stop;
-    const { logStart, committed } = await this.#shard.offsets();
-    this.#logStart = logStart;
+    const { logStart, keptFrom = logStart, committed } = await this.#shard.offsets();
+    [this.#logStart, this.#keptFrom] = [logStart, keptFrom];
     if (this.#saved === undefined) await this.#load(committed);
     if (this.#redoFrom < this.#recent.to || !areSameShapes(this.#recent.shapes, shapes()))
       this.#truncate(this.#redoFrom);
@@ -247,7 +250,9 @@ export class ShardIndex {
         this.#recent.logBytes += header.bytes;
       }
       if (read.next <= from) return;
-      this.#recent.to = read.next;
+      // no part may cover removed records that it has not seen, because an undo brings them back
+      if (read.offsets === undefined) [this.#runs, this.#recent] = [[], this.#recentFrom(read.next)];
+      else this.#recent.to = read.next;
     }
   }
 

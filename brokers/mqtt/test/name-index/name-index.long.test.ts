@@ -198,6 +198,22 @@ describe('the index of a shard leaves out nothing that a plain scan finds', () =
     expect(await world.surplus(world.index(), FILTERS[0], 7000)).toBe(0);
     expect((await world.runs())[0].to).toBeGreaterThan(7000);
   });
+
+  test.each([
+    ['before the round that finds it', 0, 7000, 0],
+    ['of records that it had not reached', 8000, 9000, 100],
+  ])('after an undo, %s', async (_, from, logStart, later) => {
+    const { world } = await stored();
+    const index = world.index(undefined, () => true);
+    await world.surplus(index);
+    await world.append(await randomNames(1100, 1));
+    await world.shard.trim(logStart);
+    world.shard.keptFrom = from;
+    await world.surplus(index, FILTERS[0], logStart);
+    await world.shard.trim(from);
+    await world.append(await randomNames(later, 2));
+    await world.surplus(index, FILTERS[2], from);
+  });
 });
 
 describe('returning subscribers', () => {
