@@ -29,6 +29,7 @@ import { RetainedSender } from './session/retained-sender.ts';
 import { type ResendOptions, resend } from './session/send-again.ts';
 import type { Session } from './session/session.ts';
 import { groupName, sharedParts, writtenFilter } from './session/shared-filter.ts';
+import { restoreSkipped, storedSkipped } from './session/stored-skipped.ts';
 import { SysTopics } from './sys-topics.ts';
 
 interface SharedSubscription {
@@ -329,6 +330,7 @@ export class Subscriber implements DeliverySink, GroupMember {
       (shard) => next.get(shard),
       ({ filter }) => this.#starts.get(filter),
     );
+    restoreSkipped(this.inbox, resumeFrom, storage);
   }
 
   /** Starts sending, after {@link restore} and the CONNACK. */
@@ -360,8 +362,12 @@ export class Subscriber implements DeliverySink, GroupMember {
       written,
       toStoredPositions(group.floor?.() ?? group.positions(), outbox.open(group)),
     ]);
+    const { unsent = [], restored = [] } = Object.groupBy(outbox.unsent(undefined), ({ isRestored }) =>
+      isRestored ? 'restored' : 'unsent',
+    );
     return {
-      next: toStoredPositions(feed.positions(this.inbox), outbox.unsent(undefined)),
+      next: toStoredPositions(feed.positions(this.inbox), unsent),
+      ...(this.inbox.skipped.size + restored.length > 0 && { skipped: storedSkipped(this.inbox, restored) }),
       sent: unacknowledgedQos1Messages([...outbox.inFlight()].filter(({ group }) => group === undefined || !isLeaving)),
       ...this.#retained?.progress(),
       ...(groups.length > 0 && { groups: Object.fromEntries(groups) }),
@@ -486,9 +492,9 @@ export class Subscriber implements DeliverySink, GroupMember {
     return !this.inbox.closed;
   }
 
-  #wasSentBeforeCrash({ qos, tail, offset = 0 }: Outbound): boolean {
+  #wasSentBeforeCrash({ qos, tail, offset = 0, isRestored }: Outbound): boolean {
     const done = tail === undefined ? undefined : this.#sentBeforeCrash.get(tail.shard);
-    if (tail === undefined || done === undefined) return false;
+    if (tail === undefined || done === undefined || isRestored) return false;
     if (offset >= done) this.#sentBeforeCrash.delete(tail.shard);
     return qos === 2 && offset < done;
   }

@@ -11,12 +11,21 @@ export interface CatchUpStart {
   readonly since?: Map<Subscription, number>;
   /** Messages below this offset arrived while the subscriber was offline, and are not delivered at QoS 0. */
   readonly awayUntil?: number;
+  readonly limit?: CursorLimit;
+}
+
+/** Ends a cursor before the tail. */
+export interface CursorLimit {
+  readonly to: number;
+  /** Called when the cursor has reached `to`, or has met removed records. It must make the inbox leave the scan. */
+  ended(): void;
 }
 
 /** A subscriber's catch-up cursor in a shard that it reads behind the tail. */
 export class CatchUpCursor {
   readonly since: Map<Subscription, number>;
   readonly awayUntil: number;
+  readonly limit: CursorLimit | undefined;
   /** The subscriber's queue was full at the last offer. */
   full: boolean;
   /** The cursor has reached or passed the tail. Messages from the tail below the cursor are skipped. */
@@ -27,12 +36,13 @@ export class CatchUpCursor {
   #reader: { readonly position: number } | undefined;
   #cursor: number;
 
-  constructor({ cursor, ahead = false, full = false, since = new Map(), awayUntil = 0 }: CatchUpStart) {
+  constructor({ cursor, ahead = false, full = false, since = new Map(), awayUntil = 0, limit }: CatchUpStart) {
     this.#cursor = cursor;
     this.ahead = ahead;
     this.full = full;
     this.since = since;
     this.awayUntil = awayUntil;
+    this.limit = limit;
   }
 
   /** Everything below this offset was offered to the subscriber. */

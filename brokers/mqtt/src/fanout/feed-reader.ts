@@ -95,7 +95,10 @@ export class FeedReader {
     return { records, next };
   }
 
-  /** Returns `undefined` if the record no longer exists. @throws if it is temporarily unreadable */
+  /**
+   * Returns `undefined` if the record no longer exists.
+   * @throws if it is temporarily unreadable, or OFFSET_TRIMMED if an undo would bring it back
+   */
   async recordAt(shard: Shard, offset: number): Promise<FeedRecord | undefined> {
     const { logger, storage } = this.#options;
     try {
@@ -108,6 +111,7 @@ export class FeedReader {
       // an unavailable store, a stopping node or a deletion that can be undone does not mean that the record is gone
       const isKept = storage.keptTopic(shard.topic.id) !== undefined;
       if (isStorageError(err) && (err.retryable || isKept || this.#signal.aborted)) throw err;
+      if (isStorageError(err, 'OFFSET_TRIMMED') && (await mayReturn(shard, offset))) throw err;
       logger.debug(
         { err, topic: shard.topic.name, shard: shard.index, offset },
         'cannot reread a message for redelivery',
@@ -131,4 +135,10 @@ export class FeedReader {
     if (!signal.aborted) this.#recent.keep(shard, stored, reader.next ?? read.next);
     return stored.find((one) => one.offset === offset);
   }
+}
+
+/** Whether a record that a read has found removed is kept, or is back already. */
+async function mayReturn(shard: Shard, offset: number): Promise<boolean> {
+  const { logStart, keptFrom = logStart } = await shard.offsets();
+  return offset >= keptFrom;
 }

@@ -66,6 +66,11 @@ export class FeedTails {
     return this.#entryOf(shard)?.reader;
   }
 
+  *filtersOf({ shard }: TailReader): Iterable<string> {
+    const entry = this.#entryOf(shard);
+    for (const [filter, tails] of this.#filters) if (entry !== undefined && tails.has(entry)) yield filter;
+  }
+
   isReadBy(filter: string, { shard }: TailReader): boolean {
     const entry = this.#entryOf(shard);
     return entry !== undefined && this.#filters.get(filter)?.has(entry) === true;

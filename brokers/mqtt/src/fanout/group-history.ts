@@ -25,6 +25,11 @@ export class GroupHistory {
     return this.#delivered.skip(shard, offset);
   }
 
+  /** What earlier passes have delivered of a shard. */
+  deliveredIn(shard: Shard): readonly OffsetRange[] {
+    return this.#delivered.of(shard);
+  }
+
   /** `reached`: where the previous pass ended. */
   beginPass(start: (shard: Shard) => number, reached: ReadonlyMap<Shard, number>): void {
     this.#delivered = this.#upTo(reached);

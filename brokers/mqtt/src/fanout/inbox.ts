@@ -1,10 +1,12 @@
 import { isOfDeletedTopic, shardKey, type TailReader } from '@robustmq/broker-common/internal/log';
 import type { Message, TopicMapping } from '@robustmq/broker-common/internal/mqtt';
+import { type OffsetRange, OffsetRanges } from '@robustmq/broker-common/internal/queue';
 import { EMPTY_MAP, type LazyMap, withEntry } from '@robustmq/broker-common/internal/runtime';
 import { type Filterable, filterMatches } from '@robustmq/broker-common/internal/topics';
 import type { Counter, Shard } from '@robustmq/core';
-import { CatchUpCursor, type CatchUpStart } from './catch-up-cursor.ts';
+import { CatchUpCursor, type CatchUpStart, type CursorLimit } from './catch-up-cursor.ts';
 import type { FeedRecord } from './feed-reader.ts';
+import { SkippedMessages } from './skipped-messages.ts';
 import {
   type Delivery,
   type LateHistory,
@@ -29,6 +31,8 @@ export interface DeliverySink {
   readonly onDropped?: ((name: string) => void) | undefined;
   /** By shard: the end of the messages that `onDropped` was told of, so that it is not told twice. */
   readonly droppedTo?: WeakMap<Shard, number> | undefined;
+  /** The offsets that the sink has had, although they may be ahead of its inbox. */
+  deliveredIn?(shard: Shard): readonly OffsetRange[];
 }
 
 /** The part of the live feed that an inbox uses. */
@@ -37,6 +41,8 @@ export interface InboxFeed {
   readonly mapping: TopicMapping;
   scan(tail: TailReader): InboxScan;
   recordAt(shard: Shard, offset: number): Promise<FeedRecord | undefined>;
+  /** See {@link Inbox.skipped}. */
+  watchSkipped(inbox: Inbox, shard: Shard): void;
   /** The lowest offset that each filter which reads the tail may receive. Retries while `isWanted`. Never rejects. */
   resolveStarts?(inbox: Inbox, tail: TailReader, isWanted: () => boolean): Promise<ReadonlyMap<string, number>>;
 }
@@ -64,6 +70,8 @@ interface WaitingMessage {
 export class Inbox {
   readonly sink: DeliverySink;
   readonly subscriptions: Map<string, Subscription> = new Map();
+  /** What an undo would bring back. The feed delivers it then, and deletes the entry. */
+  skipped: LazyMap<Shard, SkippedMessages> = EMPTY_MAP;
   readonly #feed: InboxFeed;
   #cursors: LazyMap<TailReader, CatchUpCursor> = EMPTY_MAP;
   /** By filter. */
@@ -93,6 +101,8 @@ export class Inbox {
   /** Called by the live feed. */
   close(): void {
     this.#closed = true;
+    this.#stopReplays();
+    this.skipped = EMPTY_MAP;
     for (const tail of [...this.#cursors.keys()]) this.caughtUp(tail);
   }
 
@@ -143,6 +153,10 @@ export class Inbox {
     const before = this.subscriptions.get(subscription.filter);
     this.subscriptions.set(subscription.filter, subscription);
     this.#forgetStopped();
+    this.#stopReplays();
+    for (const [{ topic }, skipped] of this.skipped)
+      if (before === undefined && this.#feed.mapping.mayHold(topic, subscription.filter))
+        skipped.exclude(subscription.filter);
     for (const [tail, behind] of this.#cursors) {
       const since = before === undefined ? liveFrom(tail) : (behind.since.get(before) ?? 0);
       if (before !== undefined) behind.since.delete(before);
@@ -155,6 +169,8 @@ export class Inbox {
     this.subscriptions.delete(filter);
     this.#startEpochs.delete(filter);
     this.#lateHistory.delete(filter);
+    this.#stopReplays();
+    for (const { since } of this.skipped.values()) since.delete(filter);
     for (const tail of this.#cursors.keys()) if (!tail.stopped) this.#feed.scan(tail).unsubscribed(this, filter);
     this.#forgetStopped();
   }
@@ -163,6 +179,54 @@ export class Inbox {
   resume(tail: TailReader, cursor: number): void {
     const position = liveFrom(tail);
     if (cursor !== position) this.#fallBehind(tail, { cursor, ahead: cursor >= position, awayUntil: position });
+  }
+
+  /** Reads only a part of the log. Like an offline subscriber, it gets no messages of QoS 0. */
+  readRange(tail: TailReader, cursor: number, since: Map<Subscription, number>, limit: CursorLimit): void {
+    this.#fallBehind(tail, { cursor, since, limit, awayUntil: limit.to });
+  }
+
+  /** Moves a subscriber that reads behind the tail forward, over messages that it does not need. */
+  jumpTo(tail: TailReader, cursor: number): void {
+    const behind = this.#cursors.get(tail);
+    if (behind === undefined || behind.ahead) return;
+    this.caughtUp(tail);
+    this.#fallBehind(tail, {
+      cursor,
+      since: behind.since,
+      awayUntil: behind.awayUntil,
+      ahead: cursor >= tail.position,
+    });
+  }
+
+  /** Whether the tail feeds the subscriber, and not the shared scan. */
+  followsTail(tail: TailReader): boolean {
+    return this.#cursors.get(tail)?.ahead !== false;
+  }
+
+  /** Called before the subscriber's position moves to `to`, because the records up to there have been removed. */
+  skipRemoved(tail: TailReader, to: number): void {
+    const { shard } = tail;
+    const from = this.position(tail);
+    if (from >= to) return;
+    const unfinished = new OffsetRanges([[from, to]]);
+    for (const range of this.sink.deliveredIn?.(shard) ?? []) unfinished.delete(...range);
+    const since: [string, number][] = [];
+    for (const [filter, subscription] of this.subscriptions) {
+      const late = this.#startEpochs.get(filter)?.[shardKey(shard)];
+      const minOffset = typeof late === 'object' ? late.minOffset : 0;
+      const start = Math.max(minOffset, this.#cursors.get(tail)?.since.get(subscription) ?? 0);
+      if (start > from) since.push([filter, Math.min(start, to)]);
+    }
+    this.addSkipped(shard, unfinished.within(), since);
+  }
+
+  addSkipped(shard: Shard, ...added: Parameters<SkippedMessages['add']>): void {
+    if (this.#closed) return;
+    const skipped = this.skipped.get(shard) ?? new SkippedMessages();
+    skipped.add(...added);
+    this.skipped = withEntry(this.skipped, shard, skipped);
+    this.#feed.watchSkipped(this, shard);
   }
 
   /**
@@ -243,6 +307,7 @@ export class Inbox {
 
   /** Called when the queue has capacity again. */
   pump(): void {
+    if (this.skipped.size > 0) for (const { replay } of this.skipped.values()) replay?.pump();
     for (const [tail, { full }] of this.#cursors) {
       if (!full || tail.stopped || !this.sink.hasRoom(tail.shard)) continue;
       const waiting = this.#waiting.get(tail);
@@ -338,6 +403,11 @@ export class Inbox {
     behind.detach(Math.max(behind.cursor, lowest ?? 0));
     behind.ahead = behind.cursor >= tail.position;
     this.#feed.scan(tail).join(this, behind);
+  }
+
+  /** A replay has a copy of the subscriptions. The feed starts it again with the current ones. */
+  #stopReplays(): void {
+    for (const { replay } of this.skipped.values()) replay?.stop();
   }
 
   /** A tail stops when its last subscription is removed, so no subscription of this inbox reads that shard. */

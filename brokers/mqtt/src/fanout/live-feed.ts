@@ -11,7 +11,8 @@ import { FeedTails } from './feed-tails.ts';
 import type { Inbox } from './inbox.ts';
 import type { LiveFeedOptions } from './live-feed-options.ts';
 import { type LastMatch, MatchCache } from './match-cache.ts';
-import { SharedScan } from './shared-scan.ts';
+import { Replays } from './replays.ts';
+import { type ScanRead, SharedScan } from './shared-scan.ts';
 import {
   type HistoryStart,
   Match,
@@ -39,6 +40,7 @@ export class LiveFeed {
   readonly #index: NameIndex;
   readonly #starts: SubscriptionStarts;
   readonly #reader: FeedReader;
+  readonly #replays: Replays;
   readonly #stop = new AbortController();
 
   constructor(options: LiveFeedOptions) {
@@ -77,11 +79,17 @@ export class LiveFeed {
     this.#tails = new FeedTails(options, {
       records: (tail, records) => this.#fanOut(tail, records),
       began: (tail) => this.#scans.get(tail)?.tailBegan(),
-      skipping: (tail, next) => (this.skipped.value += next - tail.position),
+      skipping: (tail, next) => this.#tailSkips(tail, next),
       stopped: (tail) => {
         this.#scans.get(tail)?.close();
         this.#scans.delete(tail);
       },
+    });
+    this.#replays = new Replays({
+      feed: this,
+      clock: options.clock,
+      signal,
+      tailOf: (shard) => this.#tails.ofShard(shard),
     });
     metrics.gauge('robust_subscriptions', 'Subscriptions of live subscribers', () => this.#trie.size, labels);
     metrics.gauge('robust_tail_readers', 'Shards read for live subscribers', () => this.#tails.size, labels);
@@ -304,6 +312,10 @@ export class LiveFeed {
     return this.#reader.recordAt(shard, offset);
   }
 
+  watchSkipped(inbox: Inbox, shard: Shard): void {
+    this.#replays.watch(inbox, shard);
+  }
+
   /** The shared scan for subscribers behind this tail. */
   scan(tail: TailReader): SharedScan {
     let scan = this.#scans.get(tail);
@@ -356,15 +368,22 @@ export class LiveFeed {
     from: number,
     amount: number | 'record',
     pace: Pace,
-  ): Promise<{ records: FeedRecord[]; next: number } | undefined> {
+  ): Promise<ScanRead | undefined> {
     try {
       return await this.#reader.readBehind(tail, from, amount, pace);
     } catch (error) {
       const next = offsetAfterTrim(error);
       if (next === undefined) return void (await tail.untilTopicExists());
       this.skipped.value += next - from;
-      return { records: [], next };
+      return { records: [], next, isRemoved: true };
     }
+  }
+
+  #tailSkips(tail: TailReader, next: number): void {
+    this.skipped.value += next - tail.position;
+    const inboxes = new Set<Inbox>();
+    for (const filter of this.#tails.filtersOf(tail)) this.#trie.visitFilter(filter, (inbox) => inboxes.add(inbox));
+    for (const inbox of inboxes) if (inbox.followsTail(tail)) inbox.skipRemoved(tail, next);
   }
 
   #fanOut(tail: TailReader, stored: readonly StoredRecord[]): void {

@@ -26,6 +26,10 @@ export class OffsetRanges {
     return [...this.#byShard.values()].flat();
   }
 
+  of(shard: Shard): readonly OffsetRange[] {
+    return this.#byShard.get(shard) ?? [];
+  }
+
   with(ranges: readonly OffsetRange[]): OffsetRanges {
     return new OffsetRanges([...this.list(), ...ranges]);
   }

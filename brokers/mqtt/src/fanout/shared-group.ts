@@ -1,5 +1,5 @@
-import { isOfDeletedTopic, shardKey } from '@robustmq/broker-common/internal/log';
-import type { Queues } from '@robustmq/broker-common/internal/queue';
+import { isOfDeletedTopic, offsetAfterTrim, shardKey } from '@robustmq/broker-common/internal/log';
+import { type OffsetRange, OffsetRanges, type Queues } from '@robustmq/broker-common/internal/queue';
 import type { Clock, Principal, Shard, Timer, Topic } from '@robustmq/core';
 import { GroupHistory } from './group-history.ts';
 import type { GroupProgress } from './group-progress.ts';
@@ -9,6 +9,8 @@ import { type Delivery, Match, type StartEpochs, type Subscription } from './sub
 
 /** How long a group that has moved waits for its members, before their unacknowledged messages go to others. */
 const CLAIM_TIMEOUT_MS = 5000;
+/** A group that resumes reads over fewer consumed offsets than this, and jumps over more. */
+const MIN_JUMP = 1024;
 
 /** A message for a group member. For a redelivered message, `tail` only identifies the shard. */
 export type SharedDelivery = Omit<Delivery, 'tail'> & { readonly tail: { readonly shard: Shard } };
@@ -121,7 +123,17 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   }
 
   take(delivery: Delivery): void {
-    if (this.#needsDelivery(delivery)) this.#dispatch(delivery);
+    if (delivery.isRestored || this.#needsDelivery(delivery)) {
+      this.#dispatch(delivery);
+      return;
+    }
+    // skipped offsets keep the group's position low, and all that has been consumed since would be read again
+    const next = this.#history.skip(delivery.tail.shard, delivery.offset);
+    if (next - delivery.offset >= MIN_JUMP) this.inbox.jumpTo(delivery.tail, next);
+  }
+
+  deliveredIn(shard: Shard): OffsetRange[] {
+    return this.#history.deliveredIn(shard).map(({ from, to }) => [from, to]);
   }
 
   beganAtEnd(): void {
@@ -158,7 +170,14 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   }
 
   progress(holders: ReadonlyMap<string, readonly ShardOffset[]> = new Map()): GroupProgress {
-    return this.#history.progress(this.#feed.positions(this.inbox), [...this.#returned, ...this.#held()], holders);
+    const open = [...this.#returned, ...this.#held()];
+    const progress = this.#history.progress(this.#feed.positions(this.inbox), open, holders);
+    const consumed = progress.consumed.flatMap(({ shard, from, to }) => {
+      const rest = new OffsetRanges([[from, to]]);
+      for (const range of this.inbox.skipped.get(shard)?.ranges.within(from, to) ?? []) rest.delete(...range);
+      return rest.within().map(([start, end]) => ({ shard, from: start, to: end }));
+    });
+    return { ...progress, consumed };
   }
 
   /** Stops the group on this node. `holders`: the messages of members that stay connected, by receipt. */
@@ -186,8 +205,11 @@ export class SharedGroup implements DeliverySink, GroupMembership {
     this.#rewind(positions, epochs);
   }
 
+  /** Skipped offsets count as unacknowledged, so the group finds them again wherever it resumes. */
   positions(): Map<Shard, number> {
-    return lowerToUnacknowledged(this.#feed.positions(this.inbox), [...this.#returned, ...this.#history.unclaimed]);
+    const skipped = [...this.inbox.skipped].map(([shard, { ranges }]) => ({ shard, offset: ranges.first() }));
+    const open = [...this.#returned, ...this.#history.unclaimed, ...skipped];
+    return lowerToUnacknowledged(this.#feed.positions(this.inbox), open);
   }
 
   /**
@@ -309,7 +331,11 @@ export class SharedGroup implements DeliverySink, GroupMembership {
         this.#returned.splice(at, 1, ...(isDead === true ? [] : [{ shard, offset }]));
         continue;
       }
-      const found = await this.inbox.again(shard, offset);
+      const found = await this.inbox.again(shard, offset).catch((error: unknown) => {
+        if (offsetAfterTrim(error) === undefined) throw error;
+        this.inbox.addSkipped(shard, [[offset, offset + 1]]);
+        return undefined;
+      });
       if (found !== undefined && !this.hasRoom(shard)) continue;
       this.#returned.splice(at, 1);
       if (found !== undefined) this.#dispatch({ ...found, offset, tail: { shard } });

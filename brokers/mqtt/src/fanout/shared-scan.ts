@@ -2,12 +2,19 @@ import type { TailReader } from '@robustmq/broker-common/internal/log';
 import { type Message, SubscriptionTrie } from '@robustmq/broker-common/internal/mqtt';
 import type { Clock } from '@robustmq/core';
 import { Pace } from '@robustmq/core/internal/runtime';
-import type { CatchUpCursor } from './catch-up-cursor.ts';
+import type { CatchUpCursor, CursorLimit } from './catch-up-cursor.ts';
 import type { FeedRecord } from './feed-reader.ts';
 import type { Inbox } from './inbox.ts';
 import { type LookUp, type NextMatch, ScanHints } from './scan-hints.ts';
 import { type ReaderKind, ScanScheduler } from './scan-scheduler.ts';
 import { Match, NO_FIELDS, type Subscription, subscriptionWants } from './subscription.ts';
+
+export interface ScanRead {
+  readonly records: readonly FeedRecord[];
+  readonly next: number;
+  /** The read began below the log start, which is `next`. */
+  readonly isRemoved?: true;
+}
 
 export interface SharedScanOptions {
   readonly clock: Clock;
@@ -15,11 +22,7 @@ export interface SharedScanOptions {
   readonly maxLagMs: number;
   readonly lookUp: LookUp;
   /** Of a `batch`, decodes one record. Resolves to `undefined` if the shard cannot be read now. Never rejects. */
-  read(
-    from: number,
-    amount: 'batch' | 'piece' | 'much',
-    pace: Pace,
-  ): Promise<{ readonly records: readonly FeedRecord[]; readonly next: number } | undefined>;
+  read(from: number, amount: 'batch' | 'piece' | 'much', pace: Pace): Promise<ScanRead | undefined>;
   dropped(): void;
   failed(inbox: Inbox, error: unknown): void;
 }
@@ -75,6 +78,7 @@ export class SharedScan {
   readonly #tail: TailReader;
   readonly #options: SharedScanOptions;
   readonly #cursors = new Map<Inbox, CatchUpCursor>();
+  readonly #limits = new Map<Inbox, CursorLimit>();
   /** Returning subscribers with little to read have their own lane, so that no long backlog delays them. */
   readonly #quick: Lane;
   readonly #slow: Lane;
@@ -98,6 +102,7 @@ export class SharedScan {
 
   join(inbox: Inbox, behind: CatchUpCursor): void {
     this.#cursors.set(inbox, behind);
+    if (behind.limit !== undefined) this.#limits.set(inbox, behind.limit);
     for (const subscription of inbox.subscriptions.values()) this.subscribed(inbox, subscription);
     if (behind.full || behind.ahead) return;
     const lookup = behind.isLive ? undefined : this.#fetchHint(inbox);
@@ -107,6 +112,7 @@ export class SharedScan {
 
   leave(inbox: Inbox): void {
     if (!this.#cursors.delete(inbox)) return;
+    this.#limits.delete(inbox);
     this.#hints.forget(inbox);
     for (const { waiting, readers } of [this.#quick, this.#slow]) {
       waiting.delete(inbox);
@@ -240,6 +246,7 @@ export class SharedScan {
       const pace = this.#paceOf(reader);
       const read = await this.#options.read(begin, amount, pace);
       if (this.#tail.stopped) break;
+      if (read?.isRemoved) this.#reportRemoved(reader, read.next);
       if (read === undefined || (read.next <= begin && begin < this.#tail.position)) {
         // the shard is unreadable; the tail reader gets the same error, so wait and retry
         await this.#tail.caughtUp();
@@ -250,6 +257,16 @@ export class SharedScan {
     lane.readers.delete(reader);
     for (const inbox of reader.attached) this.#detach(reader, inbox, reader.position);
     if (!this.#tail.stopped) lane.scheduler.readerEnded(began);
+  }
+
+  /** Tells the subscribers that the reader is about to move over removed records. */
+  #reportRemoved({ lane, attached, position }: Reader, next: number): void {
+    for (const inbox of [...attached, ...lane.waiting.keys()]) {
+      const behind = this.#cursors.get(inbox);
+      if (behind === undefined || behind.cursor < position || behind.cursor >= next) continue;
+      if (behind.limit === undefined) inbox.skipRemoved(this.#tail, next);
+      else behind.limit.ended();
+    }
   }
 
   /** Whether this reader has caught up with another one, which then takes over. */
@@ -342,11 +359,12 @@ export class SharedScan {
 
   /** Delivers to the subscribers attached to the reader at `from`, and to those waiting between there and `next`. */
   #deliver(reader: Reader, records: readonly FeedRecord[], from: number, next: number): void {
-    const accepts = ({ cursor, full, ahead, reader: currentReader }: CatchUpCursor, offset: number): boolean =>
+    const accepts = ({ cursor, full, ahead, limit, reader: currentReader }: CatchUpCursor, offset: number): boolean =>
       !full &&
       !ahead &&
       cursor >= from &&
       cursor <= offset &&
+      (limit === undefined || offset < limit.to) &&
       (currentReader === undefined || currentReader === reader);
     for (const { offset, message, client, stored = NO_FIELDS } of records) {
       this.#trie.match(message.topic, (inbox, subscription) => {
@@ -381,6 +399,7 @@ export class SharedScan {
       behind.attach(reader);
       reader.attached.add(inbox);
     }
+    for (const [inbox, limit] of this.#limits) if (next >= limit.to && reader.attached.has(inbox)) limit.ended();
     if (next < this.#tail.position) return;
     for (const inbox of reader.attached) {
       const behind = this.#cursors.get(inbox);

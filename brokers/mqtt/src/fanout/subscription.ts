@@ -69,6 +69,8 @@ export interface Delivery {
   readonly qos: QoS;
   readonly retain: boolean;
   readonly identifiers: readonly number[];
+  /** An undo has brought it back after the subscriber had skipped it, so it is below the subscriber's position. */
+  readonly isRestored?: true;
 }
 
 /** The combined options of the subscriptions that match one message. */

@@ -11,7 +11,7 @@ import { PacketIds } from './packet-ids.ts';
  * A message for the client. It comes either from the live feed, or from another source (retained messages, `$SYS`), in
  * which case it has no position in a shard.
  */
-export interface Outbound extends Pick<Delivery, 'message' | 'qos' | 'retain' | 'identifiers'> {
+export interface Outbound extends Pick<Delivery, 'message' | 'qos' | 'retain' | 'identifiers' | 'isRestored'> {
   readonly tail?: { readonly shard: Shard };
   readonly offset?: number;
   /** For a shared subscription: the group that takes the message over if this client disconnects. */
@@ -45,6 +45,7 @@ export interface InFlight {
   readonly retained: string | undefined;
   /** Where the retained message is stored, since another message may replace it under that name. */
   readonly copy?: RetainedMessage['copy'];
+  readonly isRestored?: Delivery['isRestored'] | undefined;
 }
 
 export interface OutboxLimits {
@@ -134,12 +135,12 @@ export class Outbox {
   }
 
   /** The log positions of the queued messages of a group, or of the client's own subscriptions. */
-  unsent(group: GroupMembership | undefined): ShardOffset[] {
-    const found: ShardOffset[] = [];
+  unsent(group: GroupMembership | undefined): (ShardOffset & Pick<Outbound, 'isRestored'>)[] {
+    const found: ReturnType<Outbox['unsent']> = [];
     for (const { outbound, packetId } of this.#queue.slice(this.#head)) {
-      const { tail, offset, qos } = outbound;
+      const { tail, offset, qos, isRestored } = outbound;
       if (outbound.group === group && packetId === undefined && tail !== undefined && offset !== undefined && qos > 0)
-        found.push({ shard: tail.shard, offset });
+        found.push({ shard: tail.shard, offset, ...(isRestored && { isRestored }) });
     }
     return found;
   }
@@ -260,6 +261,7 @@ export class Outbox {
       group,
       retained: tail === undefined && outbound.retain ? outbound.message.topic : undefined,
       copy: outbound.copy,
+      isRestored: outbound.isRestored,
     };
     this.#inFlight = withEntry(this.#inFlight, packetId, flight);
     this.#unacknowledged++;

@@ -30,8 +30,8 @@ export class PersistentSession implements ConnectedSession, ConnectedReader {
   readonly #options: PersistentSessionOptions;
   /** A checkpoint of its positions is being written. */
   #isCheckpointing = false;
-  /** A retained QoS 2 message was sent, and the stored positions may not say so. */
-  #hasRetainedProgress = false;
+  /** A retained or restored QoS 2 message was sent, and the stored positions may not say so. */
+  #hasUnstoredProgress = false;
   #claims = 0;
 
   constructor(options: PersistentSessionOptions) {
@@ -74,16 +74,16 @@ export class PersistentSession implements ConnectedSession, ConnectedReader {
     if ('flight' in change) {
       const { flight, type } = change;
       if (flight.group !== undefined) flight.claimToken ??= `${this.#options.way.connection}.${++this.#claims}`;
-      this.#hasRetainedProgress ||= flight.retained !== undefined;
+      this.#hasUnstoredProgress ||= flight.retained !== undefined || flight.isRestored === true;
       this.#change(
         { type: 'sending', packetId: flight.packetId, flight: storedFlight(flight, type === 'claimed') },
         then,
       );
       return;
     }
-    // once a retained message is no longer in flight, only the positions say that it was sent
-    if (change.type === 'forgotten' && this.#hasRetainedProgress) {
-      this.#hasRetainedProgress = false;
+    // once such a message is no longer in flight, only the positions say that it was sent
+    if (change.type === 'forgotten' && this.#hasUnstoredProgress) {
+      this.#hasUnstoredProgress = false;
       this.#change({ type: 'stand', ...this.#options.currentPositions() }, () => {});
     }
     this.#change(change, then);

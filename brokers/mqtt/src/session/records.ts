@@ -10,6 +10,7 @@
  *     d client              the positions up to which QoS 2 messages were sent to the client
  */
 
+import type { OffsetRange } from '@robustmq/broker-common/internal/queue';
 import { keyOf, SEPARATOR, type StateRecord, unknownRecord } from '@robustmq/broker-common/internal/state';
 import type { Principal } from '@robustmq/core';
 import { type RowCodec, rowCodec } from '@robustmq/core/internal/meta';
@@ -63,11 +64,22 @@ export interface StoredSource {
   readonly copy?: RetainedMessage['copy'];
 }
 
+/** The offsets of a shard that a client has skipped, and that an undo would bring back. */
+export interface StoredSkipped {
+  readonly topicId: string;
+  readonly shard: number;
+  readonly ranges: readonly OffsetRange[];
+  /** The first offset of each filter that is not owed all ranges. */
+  readonly since?: readonly (readonly [filter: string, offset: number])[];
+}
+
 /** A client's positions in the log. */
 export interface Positions {
   /** For each shard that it reads, the first message not sent to it. */
   readonly next: readonly StoredShardOffset[];
-  /** The same for each shared subscription, by the filter as the client wrote it. */
+  /** What the client's own subscriptions have not been sent below `next`. */
+  readonly skipped?: readonly StoredSkipped[] | undefined;
+  /** Like `next`, for each shared subscription, by the filter as the client wrote it. */
   readonly groups?: Readonly<Record<string, readonly StoredShardOffset[]>> | undefined;
   /** Filters whose retained messages have not all been sent. */
   readonly retainedOwed?: readonly string[] | undefined;
@@ -123,8 +135,9 @@ export interface StoredFlight extends StoredSource {
 }
 
 /** Picks only the position fields. Spread over a stored session, the result also clears those that no longer apply. */
-export function positionsIn({ next, sent, groups, retainedOwed, retainedTopics, retainedSent }: Positions): Positions {
-  return { next, sent, groups, retainedOwed, retainedTopics, retainedSent };
+export function positionsIn(positions: Positions): Positions {
+  const { next, skipped, sent, groups, retainedOwed, retainedTopics, retainedSent } = positions;
+  return { next, skipped, sent, groups, retainedOwed, retainedTopics, retainedSent };
 }
 
 export function sessionRecord(client: string, session: StoredSession | null): StateRecord {

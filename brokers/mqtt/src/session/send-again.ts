@@ -1,3 +1,4 @@
+import { offsetAfterTrim } from '@robustmq/broker-common/internal/log';
 import { type Filterable, filterMatches } from '@robustmq/broker-common/internal/topics';
 import { isStorageError, type Shard } from '@robustmq/core';
 import { readWithDeadline } from '@robustmq/core/internal/cluster';
@@ -28,7 +29,7 @@ export interface ResendOptions {
 
 /**
  * Resends the messages that an earlier connection left in flight. Those whose shard cannot be read follow when it is
- * available again. Never rejects.
+ * available again, and removed ones after an undo. Never rejects.
  */
 export async function resend(
   session: Session,
@@ -126,6 +127,8 @@ async function sendAgain(
   const { outbox, port } = session;
   /** Shards on a node that is down, or on a store that is late. */
   const unavailable = new Set<Shard | undefined>();
+  /** By shard: the log start, if a message below it is kept for an undo. */
+  const removedTo = new Map<Shard | undefined, number>();
   const unread = new Set<InFlight>();
   const refused = new Set<InFlight>();
   const claim = async (flight: InFlight): Promise<void> => {
@@ -147,11 +150,15 @@ async function sendAgain(
       continue;
     }
     unread.add(flight);
-    if (unavailable.has(flight.shard)) continue;
+    if (unavailable.has(flight.shard) || flight.offset < (removedTo.get(flight.shard) ?? flight.offset)) continue;
     const outbound = await find(flight).catch((error: unknown) => {
       if (!isStorageError(error)) throw error;
-      return 'unavailable' as const;
+      return offsetAfterTrim(error) ?? ('unavailable' as const);
     });
+    if (typeof outbound === 'number') {
+      removedTo.set(flight.shard, outbound);
+      continue;
+    }
     if (outbound === 'unavailable') {
       unavailable.add(flight.shard);
       continue;

@@ -355,7 +355,8 @@ describe('a subscriber that resumes', () => {
     const again = inbox.again(shard, 0).catch((error) => error.code);
     await clock.advance(20_000);
     expect(await again).toBe('STORE_UNAVAILABLE');
-    failWith('OFFSET_TRIMMED');
+    shard.readGate = undefined;
+    await shard.trim(1);
     expect(await inbox.again(shard, 0)).toBeUndefined();
   });
 

@@ -7,7 +7,7 @@ import { CODES, RemotingWire } from '../../../../test/support/remoting-wire.ts';
 import { scriptedBroker } from '../../../../test/support/scripted-mqtt-broker.ts';
 import { leapingClock } from '../../support/leaping-clock.ts';
 import { command, inFolder, portOf, urlOf } from '../../support/node-fixture.ts';
-import { append, nextSnapshot, recordsOf, Site } from './site.ts';
+import { append, nextSnapshot, recordsOf, Site, shardOf } from './site.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 const POLL = { timeout: 20_000, interval: 100 };
@@ -111,6 +111,156 @@ test('sessions continue when a publisher creates the topic again before the undo
   await publish(node, 'orders/1', 'new');
   const all = ['old', 'between', 'new'];
   await expect.poll(() => got, POLL).toEqual({ offline: all, online: all, late: ['between', 'new'] });
+});
+
+/** A client that does not acknowledge then has one message in flight, two queued, and the others in the log. */
+const SMALL_QUEUE = [
+  'brokers.mqtt.maxInflight=1',
+  'brokers.mqtt.maxQueuedMessages=2',
+  'storage.maintenanceIntervalMs=200ms',
+];
+const BACKLOG = [...'abcdefgh'];
+const MISTAKES = {
+  'a re-creation': (node) => run(node, 'topic delete orders'),
+  'a trim': async (node) => await shardOf(node, 'orders').trim((await shardOf(node, 'orders').offsets()).committed),
+  'a lowered retention': async (node) => {
+    const { committed } = await shardOf(node, 'orders').offsets();
+    await shardOf(node, 'orders').log.rollNow();
+    await node.storage.alterTopic('orders', { retention: { ms: 1 } });
+    await expect.poll(() => shardOf(node, 'orders').offsets(), POLL).toMatchObject({ logStart: committed });
+    await node.storage.alterTopic('orders', { retention: { ms: 3_600_000 } });
+  },
+};
+
+/** Makes the client hold its answers back. @returns a function that lets it continue */
+function stall(client) {
+  const { promise, resolve } = Promise.withResolvers();
+  client.handleMessage = (_, done) => void promise.then(() => done());
+  return resolve;
+}
+
+/** Resolves when the broker has had the client's answers to all earlier messages. */
+async function settle(client) {
+  for (let round = 0; round < 3; round++) await client.unsubscribeAsync('nothing');
+}
+
+test.each([
+  ['orders/#', 1, 'a re-creation', 'stays'],
+  ['orders/#', 2, 'a trim', 'leaves'],
+  ['orders/#', 1, 'a lowered retention', 'sees a restart'],
+  ['$share/g/orders/#', 1, 'a trim', 'stays'],
+  ['$share/g/orders/#', 2, 'a re-creation', 'sees a restart'],
+])(
+  'a connected session on %s with QoS %i gets its backlog after %s and the undo, if it %s',
+  async (filter, qos, mistake, then) => {
+    let { site, node } = await started(SMALL_QUEUE);
+    const got = [];
+    const send = async (...payloads) => {
+      const publisher = await connect(node);
+      for (const payload of payloads) await publisher.publishAsync('orders/1', payload, { qos: 2 });
+    };
+    let client = await connect(node, 'device', got);
+    await client.subscribeAsync(filter, { qos });
+    await send('finished');
+    await expect.poll(() => got, POLL).toEqual(['finished']);
+    const proceed = stall(client);
+    await send(...BACKLOG);
+    await MISTAKES[mistake](node);
+    await send('between');
+    proceed();
+    await expect.poll(() => got, POLL).toEqual(['finished', 'a', 'b', 'c', 'between']);
+    await settle(client);
+    if (then !== 'stays') await client.endAsync();
+    if (then === 'sees a restart') {
+      await node.stop();
+      node = await site.start();
+    }
+    await run(node, 'topic restore orders');
+    if (then !== 'stays') client = await connect(node, 'device', got);
+    const all = ['finished', 'a', 'b', 'c', 'between', ...BACKLOG.slice(3)];
+    await expect.poll(() => got, POLL).toEqual(all);
+    await settle(client);
+    await client.endAsync();
+    await node.stop();
+    node = await site.start();
+    await connect(node, 'device', got);
+    await send('last');
+    await expect.poll(() => got, POLL).toEqual([...all, 'last']);
+  },
+);
+
+test.each(['orders/#', '$share/g/orders/#'])(
+  'a session on %s that leaves with unacknowledged messages, before and after the undo, misses none',
+  async (filter) => {
+    const { node } = await started(SMALL_QUEUE);
+    const got = [];
+    const leaveAt = async (client, payload) => {
+      await expect.poll(() => got, POLL).toContain(payload);
+      await client.endAsync(true);
+    };
+    const first = await connect(node, 'device', got);
+    await first.subscribeAsync(filter, { qos: 1 });
+    stall(first);
+    for (const payload of BACKLOG) await publish(node, 'orders/1', payload);
+    await leaveAt(first, 'a');
+    await run(node, 'topic delete orders');
+    await publish(node, 'orders/1', 'between');
+    const second = await connect(node, 'device', got);
+    await expect.poll(() => got, POLL).toEqual(['a', 'between']);
+    await settle(second);
+    stall(second);
+    got.length = 0;
+    await run(node, 'topic restore orders');
+    await expect.poll(() => got, POLL).toHaveLength(1);
+    await second.endAsync(true);
+    got.length = 0;
+    await connect(node, 'device', got);
+    await expect.poll(() => got.toSorted(), POLL).toEqual(BACKLOG);
+  },
+);
+
+test('skipped messages go only to the subscriptions that were owed them', async () => {
+  const { node } = await started();
+  const got = [];
+  const first = await connect(node, 'device');
+  await first.subscribeAsync('orders/1', { qos: 1 });
+  await first.endAsync();
+  for (const name of ['2', '1']) await publish(node, `orders/${name}`, `old ${name}`);
+  await run(node, 'topic delete orders');
+  await publish(node, 'orders/1', 'between');
+  const second = await connect(node, 'device', got);
+  await expect.poll(() => got, POLL).toEqual(['between']);
+  await second.subscribeAsync(['orders/1', 'orders/2'], { qos: 1 });
+  await second.endAsync();
+  await run(node, 'topic restore orders');
+  await connect(node, 'device', got);
+  await expect.poll(() => got, POLL).toEqual(['between', 'old 1']);
+});
+
+test('a bridge sends what it has skipped, and retains nothing over a newer message', async () => {
+  let isDown = false;
+  const hub = await scriptedBroker({ connack: () => ({ reasonCode: isDown ? 0x88 : 0 }) });
+  onTestFinished(() => hub.close());
+  const bridges = [{ name: 'hub', address: hub.address, topics: [{ pattern: 'orders/#' }] }];
+  const { site, node: first } = await started([bridgesSetting(bridges)]);
+  await publish(first, 'orders/1', 'sent');
+  await expect.poll(() => hub.accepted, POLL).toEqual(['sent']);
+  await first.stop();
+  isDown = true;
+  const second = await site.start();
+  for (const name of ['a', 'b']) await publish(second, `orders/${name}`, `old ${name}`, name === 'a');
+  await run(second, 'topic delete orders');
+  await publish(second, 'orders/a', 'new a', true);
+  await second.stop();
+  isDown = false;
+  const node = await site.start();
+  await expect.poll(() => hub.accepted, POLL).toContain('new a');
+  await run(node, 'topic restore orders');
+  await expect
+    .poll(() => hub.accepted.filter((payload) => payload !== 'new a'), POLL)
+    .toEqual(['sent', 'old a', 'old b']);
+  const retained = hub.received('publish').filter(({ retain }) => retain);
+  expect(new Set(retained.map(({ payload }) => `${payload}`))).toEqual(new Set(['new a']));
 });
 
 test('a topic that takes the name of a deleted one replaces its readers', async () => {

@@ -56,6 +56,13 @@ export class SubscriptionTrie<Subscriber, Value> {
     });
   }
 
+  /** Calls `visit` for each subscription with exactly this filter. */
+  visitFilter(filter: string, visit: (subscriber: Subscriber, value: Value) => void): void {
+    let node: Node<Subscriber, Value> | undefined = this.#root;
+    for (const level of filter.split('/')) node = node?.get(level);
+    node?.visitValues(visit);
+  }
+
   /** Whether any subscription matches `name`. */
   has(name: string): boolean {
     return walk(this.#root, name.split('/', MAX_LEVELS + 1), 0, !name.startsWith('$'), () => true);

@@ -98,7 +98,7 @@ export class SessionReaders implements ReaderKind {
     }
     return ranges.flatMap((range, at) => {
       const claim = byRange.get(at);
-      return claim === undefined ? [] : this.#claimOf(range, claim);
+      return claim === undefined ? [] : this.#claimOf(range, claim, questions[at]?.isUndoable === true);
     });
   }
 
@@ -116,7 +116,7 @@ export class SessionReaders implements ReaderKind {
     return claims;
   }
 
-  #claimOf(range: Range, claim: SessionClaim): Claim {
+  #claimOf(range: Range, claim: SessionClaim, isUndoable: boolean): Claim {
     return {
       topicId: range.topicId,
       shard: range.shard,
@@ -129,6 +129,8 @@ export class SessionReaders implements ReaderKind {
       lose: async (records) => {
         const lost = new Map<Backlog, number>();
         for await (const record of records) for (const one of claim.backlogsWith(record)) lost.set(one, record.offset);
+        // an undo could not bring back a session that has ended
+        if (isUndoable) return;
         const losses = [...lost].map(([one, offset]) => [keyOfBacklog({ ...one, range: 0 }), offset] as const);
         const search = { ranges: [range], part: { index: 0, count: 1 } };
         for (let at = 0; at < losses.length; at += MAX_LOSSES)
