@@ -91,13 +91,22 @@ export async function manifestToRestore(reader: ArchiveReader, instance: string)
 }
 
 async function findIn({ reader, manifest }: Tier): Promise<Found[]> {
-  const { era } = manifest.asOf ?? NEVER;
+  const { era, revision } = manifest.asOf ?? NEVER;
   return ((await reader.appendedSegments?.()) ?? []).flatMap((segment) => {
     const label: SegmentLabel | undefined = segment.label && JSON.parse(segment.label);
     const at = segment.id.lastIndexOf('-');
     // an earlier restore or takeover has dealt with it
     if (label !== undefined && label.asOf.era < era) return [];
-    return { ...segment, reader, label, shardKey: segment.id.slice(0, at), seq: Number(segment.id.slice(at + 1)) };
+    // an undo may have lowered the log start since, and then the manifest has the newer one
+    const isOlder = label?.asOf.era === era && label.asOf.revision < revision;
+    const current = isOlder ? { ...label, logStart: 0 } : label;
+    return {
+      ...segment,
+      reader,
+      label: current,
+      shardKey: segment.id.slice(0, at),
+      seq: Number(segment.id.slice(at + 1)),
+    };
   });
 }
 

@@ -134,8 +134,9 @@ export class ManifestUpdater {
     const hasSegments = this.shards.has(shard);
     const isListed =
       hasSegments || (topic !== undefined && instancesOf(topic.settings).includes(this.#options.instance));
-    if ((hasSegments && listed?.logStart !== logStart) || (isListed && hasOutgrown(peak, listed?.peak)))
-      this.#topicsChanged = true;
+    // a restore takes the highest log start of all tiers, so each must follow an undo
+    const hasMoved = hasSegments ? listed?.logStart !== logStart : logStart < (listed?.logStart ?? 0);
+    if (hasMoved || (isListed && hasOutgrown(peak, listed?.peak))) this.#topicsChanged = true;
   }
 
   /** Call when changes may have been missed. */

@@ -50,6 +50,27 @@ test.each(['bucket', 'archived'])('the manifest lists a deleted %s topic only on
   expect(await keysOf({ cluster: await fromArchive() }, 'orders')).toEqual(KEYS);
 });
 
+test('a restore from the bucket has undone records, although a segment was opened while they were trimmed', async () => {
+  const world = await backedUp({ engine: 'lake' });
+  await world.commit('trim');
+  await world.write('orders', 'since');
+  await world.backup.restoreTopic('orders');
+  await world.pass(3 * MINUTE);
+  const cluster = await world.cluster.restored(world.cluster.random);
+  expect(await keysOf({ cluster }, 'orders')).toEqual([...KEYS, 'since']);
+});
+
+test('a tier without segments of a shard lists the log start of an undo that the shard follows late', async () => {
+  const world = await backedUp({ archive: { ...ARCHIVED.archive, tiers: [{ to: 'glacier', after: 5 * DAY }] } });
+  await world.commit('trim');
+  const late = vi.spyOn(world.cluster.shard('orders', 0).shard.log, 'followTopic').mockResolvedValue();
+  await world.backup.restoreTopic('orders');
+  await world.pass(3 * MINUTE);
+  late.mockRestore();
+  await world.pass(3 * MINUTE);
+  expect(await keysOf({ cluster: await world.cluster.restored(world.cluster.random) }, 'orders')).toEqual(KEYS);
+});
+
 test('a trim within a segment is undone after the time at which it would have been erased', async () => {
   const world = await backedUp({});
   await world.write('orders', 'unsaved');

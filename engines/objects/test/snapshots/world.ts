@@ -12,9 +12,10 @@ export const ARCHIVED = { archive: { to: 'lake', within: 10_000 } };
 
 export async function open(topics, settings: { size?: number } = {}) {
   const { size = 1 } = settings;
+  const stores = ['lake', 'glacier'].filter((name) => JSON.stringify(topics).includes(name));
   const cluster = new YearCluster(
     new SeededRandom(1),
-    JSON.stringify(topics).includes('lake') ? { lake: 'objects' } : {},
+    Object.fromEntries(stores.map((name) => [name, 'objects'] as const)),
   );
   const backup = new Backup(cluster, settings);
   const { clock } = cluster;
