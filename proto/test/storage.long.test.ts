@@ -260,7 +260,7 @@ describe('While one store hangs', () => {
     void read();
     await useGood('c', ['0:a', '1:b', '2:c']);
     for (const shard of bad) await eventually(() => peekAtOwner(shard)).toHaveProperty('nextEpoch', expect.any(Number));
-    for (const shard of good) expect(await peekAtOwner(shard)).toEqual({ instance: 'bucket' });
+    for (const shard of good) expect(await peekAtOwner(shard)).toEqual({ instance: 'bucket', end: 3 });
 
     stores.heal();
     await Promise.all([appends, killed]);
@@ -276,7 +276,7 @@ describe('While one store hangs', () => {
     void Promise.allSettled(bad.map((shard) => shard.read(0, { maxBytes: 16 * MIB })));
     await eventually(() => stores.reads).toBeGreaterThan(1);
     expect(await readAll(bad[0], 1)).toEqual(['1:b']);
-    expect(await peekAtOwner(bad[0], 0)).toEqual({ instance: 'bad' });
-    expect(await peekAtOwner(bad[0], 1)).toEqual({ instance: 'bucket' });
+    expect(await peekAtOwner(bad[0], 0)).toMatchObject({ instance: 'bad' });
+    expect(await peekAtOwner(bad[0], 1)).toMatchObject({ instance: 'bucket' });
   });
 });

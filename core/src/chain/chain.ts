@@ -41,6 +41,8 @@ export interface HeadRow {
   /** What the shard has last applied of its topic: its `undo.turn`, and the settings by which records expire. */
   readonly turn?: number;
   readonly expiry?: Expiry;
+  /** Where the shard ended when a client last created its deleted topic again. It outlasts the removal. */
+  readonly cutAt?: number;
 }
 
 /** In the head row of a mirrored shard. */
@@ -157,6 +159,7 @@ export const headCodec: RowCodec<HeadRow> = rowCodec<HeadRow>('H', 1, (json) => 
   ...(typeof json.trims === 'object' && { trims: json.trims as NonNullable<HeadRow['trims']> }), // only `trimTo` writes it
   ...(Array.isArray(json.removals) && { removals: json.removals }),
   ...(json.turn !== undefined && { turn: requireInteger(json, 'turn') }),
+  ...(json.cutAt !== undefined && { cutAt: requireInteger(json, 'cutAt') }),
   ...(typeof json.expiry === 'object' && { expiry: json.expiry as Expiry }), // only `expiryOf` makes it
   ...(Array.isArray(json.copiedGaps) && { copiedGaps: json.copiedGaps }),
   ...(typeof json.mirror === 'object' && json.mirror !== null && { mirror: json.mirror }),

@@ -1,4 +1,4 @@
-import { instanceAt, isOpeningHere } from '../shard/read/peek.ts';
+import { instanceAt, isOpeningHere, offsetsIfOpen } from '../shard/read/peek.ts';
 import type { Shard } from '../shard.ts';
 import { RoutedShard } from './routed-shard.ts';
 
@@ -8,6 +8,8 @@ export interface OwnerPeek {
   readonly instance: string;
   /** Set while the owner is opening the shard. Only the records that are yet to be appended have this epoch or more. */
   readonly nextEpoch?: number | undefined;
+  /** The last stable offset of an open shard, also if its topic is deleted. */
+  readonly end?: number | undefined;
 }
 
 type PeerShard = Shard & { peek?(from: number): Promise<OwnerPeek> };
@@ -18,7 +20,8 @@ export async function peekAtOwner(shard: Shard, from = 0): Promise<OwnerPeek | u
     const owned: PeerShard = (shard instanceof RoutedShard ? shard.there : undefined) ?? shard;
     if (owned.peek !== undefined) return await owned.peek(from);
     const epoch = isOpeningHere(owned) ? owned.loadedEpoch : undefined;
-    return { instance: instanceAt(owned, from), nextEpoch: epoch === undefined ? undefined : epoch + 1 };
+    const nextEpoch = epoch === undefined ? undefined : epoch + 1;
+    return { instance: instanceAt(owned, from), nextEpoch, end: offsetsIfOpen(owned)?.lastStable };
   } catch {
     return undefined;
   }

@@ -16,6 +16,7 @@ export {
   logStartIfOpening,
   offsetsIfIdle,
   offsetsIfOpen,
+  recreatedFrom,
   sealedEnd,
 } from '../shard/read/peek.ts';
 export { ShardWatch, WatchEntry } from '../shard/read/shard-watch.ts';

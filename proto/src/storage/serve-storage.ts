@@ -37,7 +37,9 @@ export function serveStorage(links: Pick<NodeLinks, 'serve'>, storage: Storage):
 
   links.serve(QUERY, async (request) => {
     const { json } = decodeMessage(request);
-    const shard = await shardIn(json);
+    // `shardFor` would wait for a deleted topic to return
+    const deleted = json.what === 'peek' ? storage.keptTopic(textIn(json, 'topic')) : undefined;
+    const shard = deleted ? storage.ownShard(deleted, numberIn(json, 'shard')) : await shardIn(json);
     return encodeNodeMessage({ answer: await handleQuery(shard, json) });
   });
 

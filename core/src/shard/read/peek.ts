@@ -1,5 +1,6 @@
 /** What this node knows about a shard without waiting for its store. */
 
+import { headCodec, headKey, NEW_HEAD } from '../../chain/chain.ts';
 import { retainedFrom } from '../../chain/retained-from.ts';
 import type { Isolation, Shard, ShardOffsets } from '../../shard.ts';
 import { LogShard } from '../shard.ts';
@@ -56,6 +57,18 @@ export function endWhenOpened(shard: Shard): number | undefined {
 export async function sealedEnd(shard: Shard): Promise<number> {
   const rows = shard instanceof LogShard ? await shard.log.store.readRows() : [];
   return rows.reduce((end, row) => (row.state === 'SEALED' ? Math.max(end, row.end) : end), 0);
+}
+
+/**
+ * The first offset of a deleted topic that a client has created again. Undefined until the shard has applied that, and
+ * it takes no append before. @throws META_UNAVAILABLE
+ */
+export async function recreatedFrom(shard: Shard): Promise<number | undefined> {
+  if (!(shard instanceof LogShard)) return undefined;
+  const { log, topic, index } = shard;
+  const row = log.isOpen ? undefined : await log.environment.meta.get(headKey(topic.id, index));
+  const head = row ? headCodec.decode(row.value, row.key) : log.isOpen ? log.store.head : NEW_HEAD;
+  return (head.turn ?? 0) < (topic.undo?.turn ?? 0) ? undefined : (head.cutAt ?? 0);
 }
 
 /** Whether this node owns the shard, and has yet to open it. */

@@ -61,7 +61,7 @@ export async function followTopic(log: LogView): Promise<void> {
     if (recreated !== undefined && awaitsCut(log)) {
       const end = log.committed;
       const removal = added(log, { at: recreated.deletedAt, expiry: before ?? expiry, end }, keepMs);
-      return { head: { ...removal, turn, expiry, logStart: end, trimmedAt: trimTime(log) } };
+      return { head: { ...removal, turn, expiry, logStart: end, cutAt: end, trimmedAt: trimTime(log) } };
     }
     if ((store.head.turn ?? 0) < turn)
       return { head: { turn, expiry, logStart: storedFrom(log), removals: undefined, trims: undefined } };
