@@ -208,6 +208,7 @@ export class MqttBroker implements Broker {
       logger,
       feed: this.#feed,
       publishing,
+      router,
       storage,
       shared: this.#clusterGroups ?? groups,
       claims: progress && new GroupClaims(progress, ctx),

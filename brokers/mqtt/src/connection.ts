@@ -410,7 +410,7 @@ export class Connection implements SessionPort, TransportOwner {
   /** A refusal is logged, since not every client can be told the reason. @returns the reason code */
   #messageRefused(refusal: RobustError, topic: string): number {
     this.#log.warn({ peer: this.#address, topic: topic.slice(0, 200), why: refusal.message }, 'a message was refused');
-    return publishReason(refusal);
+    return publishReason(refusal, () => this.#services.router.canRoute(topic));
   }
 
   /** @throws ConnectRefused */

@@ -2,8 +2,10 @@ import { isStorageError, RobustError } from '@robustmq/core';
 import { isShardLimitError } from '@robustmq/core/internal/topics';
 import { REASON } from './codec/reason-codes.ts';
 
-/** The MQTT 5 reason code for a message that could not be stored. */
-export function publishReason(error: unknown): number {
+/** The MQTT 5 reason code for a message that could not be stored. `canRoute`: see `TopicRouter.canRoute`. */
+export function publishReason(error: unknown, canRoute: () => boolean): number {
+  // its topic was deleted while the message was under way, so the name is valid and another attempt will succeed
+  if (isStorageError(error, 'TOPIC_UNKNOWN') && canRoute()) return REASON.implementationSpecific;
   if (isStorageError(error, 'DISK_FULL', 'BACKPRESSURE', 'BATCH_TOO_LARGE', 'QUEUE_FULL')) return REASON.quotaExceeded;
   if (isShardLimitError(error)) return REASON.quotaExceeded;
   if (isStorageError(error, 'TOPIC_UNKNOWN', 'TOPIC_INVALID', 'TOPIC_MIRRORED')) return REASON.topicNameInvalid;

@@ -1,3 +1,4 @@
+import type { TopicRouter } from '@robustmq/broker-common/internal/mqtt';
 import type { DeadlineSweep, TickBudget } from '@robustmq/broker-common/internal/net';
 import type { Queues } from '@robustmq/broker-common/internal/queue';
 import type { Clock, Logger, Login, Principal, QuotaMeter, StorageAdapter, Topic } from '@robustmq/core';
@@ -25,6 +26,7 @@ export interface MqttServices {
   readonly logger: Logger;
   readonly feed: LiveFeed;
   readonly publishing: PublishPath;
+  readonly router: Pick<TopicRouter, 'canRoute'>;
   readonly wills: Wills;
   readonly shared: SharedGroups | ClusterGroups;
   /** Undefined without Meta. */

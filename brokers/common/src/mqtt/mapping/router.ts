@@ -43,6 +43,13 @@ export class TopicRouter {
     return this.#authorizeAndCreate(name, destination, client).then((made) => ({ destination, topic: made }));
   }
 
+  /** Whether the name's topic exists, or a message would create it. */
+  canRoute(name: string): boolean {
+    const { topic } = this.destination(name);
+    const isCreated = this.#storage.topicDefaults.autoCreate || Boolean(mappedTopicsOf(this.#mapping).get(topic));
+    return isCreated || this.#storage.topic(topic) !== undefined;
+  }
+
   /** `isMqttOnly` ignores a topic that has the name. */
   destination(name: string, isMqttOnly = false): Destination {
     return this.#mapping.destination(name, () => !isMqttOnly && hasMqttName(this.#storage.topic(name)));
