@@ -1,5 +1,7 @@
 /** A deleted topic that is kept for an undo still has its shards, and readers keep their positions in them. */
 import type { Shard, StorageAdapter } from '@robustmq/core';
+import { peekAtOwner } from '@robustmq/core/internal/cluster';
+import { sealedEnd } from '@robustmq/core/internal/shard';
 
 /** Finds the shards of kept topics too. `undefined` if the topic is gone for good. */
 export function findShard(
@@ -16,8 +18,10 @@ export function isOfDeletedTopic({ topic }: Shard): boolean {
   return topic.undo?.deletedAt !== undefined;
 }
 
-/** A deleted shard does not report its end, so a reader that began meanwhile finds it by the time of the deletion. */
-export async function firstOffsetAfter(shard: Shard, deletedAt: number): Promise<number> {
-  const { lastStable } = await shard.offsets();
-  return Math.min(lastStable, (await shard.offsetForTimestamp(deletedAt + 1))?.offset ?? lastStable);
+/**
+ * Where the shard of a deleted topic ends. If it is not open, that is where its sealed segments end, which is too low
+ * if its owner failed before it could seal the last one. @throws META_UNAVAILABLE
+ */
+export async function endOfDeleted(shard: Shard): Promise<number> {
+  return (await peekAtOwner(shard))?.end ?? (await sealedEnd(shard));
 }

@@ -12,7 +12,7 @@ import { isOpeningHere } from '@robustmq/core/internal/shard';
 import { ShardOutage } from '../retry-until.ts';
 import { startOfEpoch } from './epoch-start.ts';
 import { followShard, LONG_POLL } from './follow-shard.ts';
-import { firstOffsetAfter, isOfDeletedTopic } from './kept-shards.ts';
+import { isOfDeletedTopic } from './kept-shards.ts';
 import type { OnOmitted } from './omissions.ts';
 import { RecordReader, sliceEnd } from './records-in.ts';
 
@@ -63,8 +63,8 @@ export class TailReader {
   #first: number | undefined;
   /** Where to begin instead of at the end, because subscribers did not wait for the shard. */
   #startEpoch: number | undefined;
-  /** The time of the deletion, if the reader was to begin while its topic was deleted. */
-  #startsAfter: number | undefined;
+  /** Takes precedence over the epoch. */
+  #startOffset: number | undefined;
   readonly #topicChanged = new Condition();
   #failing = false;
   /** The first offset of a transaction that stayed open longer than a caller waited. */
@@ -92,11 +92,6 @@ export class TailReader {
   /** {@link position} is meaningless until this is true. */
   get hasBegun(): boolean {
     return this.#first !== undefined;
-  }
-
-  /** Until the reader has begun: the wall time after which its records were written, if the topic was deleted. */
-  get startsAfter(): number | undefined {
-    return this.hasBegun ? undefined : (this.shard.topic.undo?.deletedAt ?? this.#startsAfter);
   }
 
   /** The shard is unreadable, and another node is expected to take it over shortly. */
@@ -146,6 +141,11 @@ export class TailReader {
   /** If the reader has yet to begin, it will skip no record of this epoch or a later one. */
   includeEpoch(epoch: number): void {
     this.#startEpoch ??= epoch;
+  }
+
+  /** If the reader has yet to begin, it will skip no record from this offset on. */
+  includeOffset(offset: number): void {
+    this.#startOffset ??= offset;
   }
 
   /** Whether the shard's owner has yet to open it. If so, this reader will deliver all that is appended from now on. */
@@ -219,7 +219,6 @@ export class TailReader {
   }
 
   async #sleep(started: () => void): Promise<void> {
-    this.#startsAfter ??= this.startsAfter;
     this.#failing = true;
     started();
     this.#wake(true);
@@ -229,8 +228,8 @@ export class TailReader {
   }
 
   async #findEnd(): Promise<number> {
-    if (this.#startsAfter !== undefined) return await firstOffsetAfter(this.shard, this.#startsAfter);
     const { lastStable } = await this.shard.offsets();
+    if (this.#startOffset !== undefined) return Math.min(lastStable, this.#startOffset);
     if (this.#startEpoch === undefined) return lastStable;
     return Math.min(lastStable, await startOfEpoch(this.shard, this.#startEpoch));
   }

@@ -1,11 +1,11 @@
 import {
-  firstOffsetAfter,
+  endOfDeleted,
   isOfDeletedTopic,
   shardKey,
   startOfEpoch,
   type TailReader,
 } from '@robustmq/broker-common/internal/log';
-import { isStorageError, type Shard } from '@robustmq/core';
+import { isStorageError, type Shard, type Topic } from '@robustmq/core';
 import { STORE_WAITS } from '@robustmq/core/internal/broker';
 import { hasOtherStores, isRemote, readWithDeadline } from '@robustmq/core/internal/cluster';
 import { settlesWithin } from '@robustmq/core/internal/runtime';
@@ -23,6 +23,11 @@ export class SubscriptionStarts {
   readonly #minOffsets = new WeakMap<TailReader, { offset: number; readonly read: Promise<unknown> }>();
   /** For the tails whose read at `position` was late: where their shard ended for the latest subscription. */
   readonly #lateReads = new WeakMap<TailReader, { readonly position: number; readonly end: number }>();
+  /** For the tails of deleted topics. `topic` tells one deletion from the next. */
+  readonly #deletedEnds = new WeakMap<
+    TailReader,
+    { readonly topic: Topic; end: number; readonly read: Promise<void> }
+  >();
 
   constructor(options: Pick<LiveFeedOptions, 'clock' | 'storage'>) {
     this.#options = options;
@@ -48,18 +53,21 @@ export class SubscriptionStarts {
     };
     return Promise.all(
       tails.map((tail) => {
-        if (isOfDeletedTopic(tail.shard)) return undefined;
+        if (isOfDeletedTopic(tail.shard)) return this.#noteDeletedEnd(tail);
         if (isOpeningHere(tail.shard) || isRemote(tail.shard))
-          return unlessOpening(tail).then(() => this.#noteOwnerDown(tail));
+          // the owner may have seen a deletion first
+          return unlessOpening(tail).then(() =>
+            isOfDeletedTopic(tail.shard) ? this.#noteDeletedEnd(tail) : this.#noteOwnerDown(tail),
+          );
         this.#lateTails.delete(tail);
         return unlessLate(tail);
       }),
     );
   }
 
-  /** Where a new subscription starts, if the tail is late and has yet to get there. */
+  /** Where a new subscription starts, if the tail is late or its topic is deleted, and it has yet to get there. */
   unreadEnd(tail: TailReader): number | undefined {
-    const end = this.#lateReads.get(tail)?.end ?? 0;
+    const end = Math.max(this.#lateReads.get(tail)?.end ?? 0, this.#deletedEnds.get(tail)?.end ?? 0);
     return end > tail.position ? end : undefined;
   }
 
@@ -82,9 +90,9 @@ export class SubscriptionStarts {
     const epochs = tails
       .filter((tail) => (!tail.hasBegun || this.unreadEnd(tail) !== undefined) && !tail.stopped)
       .map((tail) => {
-        const { shard, startsAfter: after } = tail;
-        if (after !== undefined) return [shardKey(shard), { epoch: 0, minOffset: 0, after }];
-        if (tail.hasBegun) return [shardKey(shard), { epoch: 0, minOffset: this.unreadEnd(tail) }];
+        const { shard } = tail;
+        const end = this.unreadEnd(tail);
+        if (end !== undefined) return [shardKey(shard), { epoch: 0, minOffset: end }];
         const { epoch } = this.#options.storage.ownerOf(shard.topic, shard.index);
         const minOffset = this.#minOffsets.get(tail)?.offset ?? 0;
         return [shardKey(shard), minOffset === 0 ? epoch : { epoch, minOffset }];
@@ -98,9 +106,8 @@ export class SubscriptionStarts {
     const key = shardKey(shard);
     const history = inbox.lateHistory(filter);
     const start = inbox.startEpochs(filter)?.[key] ?? 0;
-    const { epoch, minOffset, after } = typeof start === 'number' ? { epoch: start, minOffset: 0 } : start;
-    const first = await (after === undefined ? startOfEpoch(shard, epoch) : firstOffsetAfter(shard, after));
-    const epochStart = Math.max(minOffset, first);
+    const { epoch, minOffset } = typeof start === 'number' ? { epoch: start, minOffset: 0 } : start;
+    const epochStart = Math.max(minOffset, await startOfEpoch(shard, epoch));
     const end = history?.ends[key];
     if (history === undefined || end === undefined) return epochStart;
     // the messages that were published since are due whatever their timestamps are
@@ -114,6 +121,26 @@ export class SubscriptionStarts {
     if (!wasLate && (await readWithDeadline(this.#options, tail.shard, read())) !== 'late') return true;
     this.#lateReads.set(tail, { position: tail.position, end: Math.max(end, this.unreadEnd(tail) ?? 0) });
     return false;
+  }
+
+  /** The tail cannot ask a deleted shard for its end, and by the time that it can, the shard may have new records. */
+  #noteDeletedEnd(tail: TailReader): Promise<void> {
+    const { topic, index } = tail.shard;
+    const earlier = this.#deletedEnds.get(tail);
+    if (earlier?.topic === topic) return earlier.read;
+    const { clock, storage } = this.#options;
+    const { epoch } = storage.ownerOf(topic, index);
+    const read = async (): Promise<void> => {
+      const found = endOfDeleted(tail.shard).catch(() => undefined);
+      const end = (await settlesWithin(clock, STORE_WAITS.step, found)) ? await found : undefined;
+      // the epoch has older records too, but loses none
+      if (end === undefined) return tail.includeEpoch(epoch);
+      known.end = end;
+      tail.includeOffset(end);
+    };
+    const known = { topic, end: 0, read: read() };
+    this.#deletedEnds.set(tail, known);
+    return known.read;
   }
 
   /** Takes from Meta what it knows about the end of a shard whose owner cannot be asked. */

@@ -34,11 +34,9 @@ export interface LateHistory {
 /**
  * By {@link shardKey}: the first epoch whose records a subscription receives. An owner that is down may only be cut off
  * and continue its epoch, so `minOffset` excludes the part that is known to be older. With epoch 0, it is the
- * end of a shard whose tail reader was late. `after` is the wall time of the deletion, if the topic was deleted.
+ * end of a shard whose tail reader was late, or whose topic was deleted.
  */
-export type StartEpochs = Readonly<
-  Record<string, number | { readonly epoch: number; readonly minOffset: number; readonly after?: number }>
->;
+export type StartEpochs = Readonly<Record<string, number | { readonly epoch: number; readonly minOffset: number }>>;
 
 /** Whether the subscription wants a record whose name it matches. */
 export function subscriptionWants(subscription: Subscription, record: Filterable): boolean {

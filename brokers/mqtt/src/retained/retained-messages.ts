@@ -21,11 +21,11 @@ import {
 import { deletionTime, Loop, Pace } from '@robustmq/core/internal/runtime';
 import { EnrolledTopics } from './enrolled-topics.ts';
 import { LateTopics, type LookupScope } from './late-topics.ts';
+import { isRecreated, type RecreatedStarts, RecreatedTopics } from './recreated-topics.ts';
 import {
   checkpointOffsetOf,
   parseRetainedKey,
   parseSource,
-  predatesDeletion,
   type RetainedMessage,
   retainedMessage,
   type SourceId,
@@ -71,6 +71,7 @@ export class RetainedMessages {
   readonly #copiedOffsets = new Map<string, number>();
   /** Keys (name and source) of deleted retained messages. Their records have an empty payload. */
   readonly #deleted = new Set<string>();
+  readonly #recreatedStarts: RecreatedStarts = new WeakMap();
   readonly #sweeps: Loop;
   #isClosed = false;
 
@@ -142,6 +143,7 @@ export class RetainedMessages {
     const topics = this.#enrolled.all.filter((topic) => mapping.mayHold(topic, filter));
     const isIncluded = await this.#lateTopics.wait(topics, scope);
     const pace = new Pace(clock);
+    const recreated = new RecreatedTopics(storage, this.#recreatedStarts);
     // most records come from the same source as the one before
     let last = { topicId: '', shard: 0, home: 0 };
     const homeOf = (source: SourceId): number => {
@@ -162,7 +164,7 @@ export class RetainedMessages {
         const found = retainedMessage(record, homeOf);
         const topic = found && storage.topicById(found.topicId);
         if (found === undefined || topic === undefined || !isIncluded(topic.id)) continue;
-        if (predatesDeletion(found.message, topic)) continue;
+        if (isRecreated(topic) && (await recreated.hides(found.message, topic))) continue;
         if (scope?.mayReadFrom?.(found.message.topic, topic) === false) continue;
         const message = withExpiry(found.message, record, topic.settings);
         // the copy has a different key from the original record
@@ -184,7 +186,8 @@ export class RetainedMessages {
     const { mapping, storage, clock } = this.#options;
     await this.#enrolled.waitUntilIndexed((topic) => mapping.mayHold(topic, `${prefix}#`));
     const homeOf = (source: SourceId): number => this.#enrolled.retainedShardOf(source);
-    yield* childrenOf({ index: this.#index, deleted: this.#deleted, storage, clock, homeOf }, prefix, query);
+    const recreated = new RecreatedTopics(storage, this.#recreatedStarts);
+    yield* childrenOf({ index: this.#index, deleted: this.#deleted, recreated, storage, clock, homeOf }, prefix, query);
   }
 
   /**

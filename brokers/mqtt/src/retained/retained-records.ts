@@ -9,7 +9,7 @@
 
 import { utf8Text } from '@robustmq/broker-common';
 import { fromHeaders, type Message, type RecordAsMessage, toHeaders } from '@robustmq/broker-common/internal/mqtt';
-import type { RecordToWrite, StoredRecord, Topic } from '@robustmq/core';
+import type { RecordToWrite, StoredRecord } from '@robustmq/core';
 import { rowCodec } from '@robustmq/core/internal/meta';
 
 const OFFSET_HEADER = 'robust.mqtt.source-offset';
@@ -99,11 +99,6 @@ export function retainedMessage(
     message: { topic, payload: value, qos, retain: true, timestamp, properties, client, copy, source },
     topicId,
   };
-}
-
-/** Whether the message was deleted with its topic, which a client has created again. An undo brings it back. */
-export function predatesDeletion({ timestamp }: Message, { undo }: Topic): boolean {
-  return undo?.recreated !== undefined && timestamp <= undo.recreated.deletedAt;
 }
 
 const checkpointCodec = rowCodec<{ readonly offset: number }>('r', 1, ({ offset, ...rest }) => {

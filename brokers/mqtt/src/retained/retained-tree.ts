@@ -4,13 +4,8 @@ import { type KeyIndex, keyToName } from '@robustmq/broker-common/internal/log';
 import { secondsLeft, withExpiry } from '@robustmq/broker-common/internal/mqtt';
 import type { Clock, RetainedBranch, RetainedQuery, StorageAdapter, Topic } from '@robustmq/core';
 import { deletionTime, Pace } from '@robustmq/core/internal/runtime';
-import {
-  parseSource,
-  predatesDeletion,
-  type RetainedMessage,
-  retainedMessage,
-  type SourceId,
-} from './retained-records.ts';
+import { isRecreated, type RecreatedTopics } from './recreated-topics.ts';
+import { parseSource, type RetainedMessage, retainedMessage, type SourceId } from './retained-records.ts';
 
 /** The rest of a larger branch is skipped, so that the time for a page does not depend on the size of its branches. */
 const MAX_COUNTED = 1000;
@@ -23,6 +18,7 @@ export interface TreeParts {
   readonly index: KeyIndex;
   /** The keys of `__retained` whose latest record is a deletion. */
   readonly deleted: ReadonlySet<string>;
+  readonly recreated: RecreatedTopics;
   readonly storage: StorageAdapter;
   readonly clock: Clock;
   homeOf(source: SourceId): number;
@@ -87,7 +83,7 @@ async function* namesBelow(parts: TreeParts, prefix: string, first: string, pace
     for (const { name: key, sources } of slice) {
       const live = sources.filter((source) => isLive(key, source)).length;
       // if the sources disagree, or may have records from before a deletion, the newest record decides
-      const isUnsure = live < sources.length || sources.some((source) => topics.get(source)?.undo?.recreated);
+      const isUnsure = live < sources.length || sources.some((source) => isRecreated(topics.get(source)));
       if (live === 0 || (isUnsure && (await messageOf(parts, key)) === undefined)) continue;
       const name = NOT_ASCII.test(key) ? Buffer.from(key, 'latin1').toString() : key;
       // `a/#` also matches `a`
@@ -98,14 +94,14 @@ async function* namesBelow(parts: TreeParts, prefix: string, first: string, pace
 }
 
 async function messageOf(
-  { index, storage, clock, homeOf }: TreeParts,
+  { index, recreated, storage, clock, homeOf }: TreeParts,
   key: string,
 ): Promise<RetainedMessage | undefined> {
   const record = await index.newestOf(key);
   const found = record && retainedMessage(record, homeOf);
   const topic = found && storage.topicById(found.topicId);
   if (record === undefined || found === undefined || topic === undefined) return undefined;
-  if (predatesDeletion(found.message, topic)) return undefined;
+  if (isRecreated(topic) && (await recreated.hides(found.message, topic))) return undefined;
   const message = withExpiry(found.message, record, topic.settings);
   return (secondsLeft(message, deletionTime(clock)) ?? 1) > 0 ? message : undefined;
 }

@@ -1,4 +1,6 @@
 /** After an undo, each reader continues where it was. */
+import { toHeaders } from '@robustmq/broker-common/internal/mqtt';
+import { encodeBatch } from '@robustmq/core';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { bridgesSetting } from '../../../../test/support/bridge-site.ts';
@@ -292,17 +294,31 @@ test('in a cluster, subscribers continue in the shards of other nodes', () =>
       const sorted = () => Object.values(got).map((payloads) => payloads.toSorted());
       const moved = await connect(first, 'moved', got.moved);
       await moved.subscribeAsync('orders/#', { qos: 1 });
-      await (await connect(second, 'member', got.shared)).subscribeAsync('$share/g/orders/#', { qos: 1 });
+      const member = await connect(second, 'member', got.shared);
+      await member.subscribeAsync('$share/g/orders/#', { qos: 1 });
       await publishAll('old');
       await expect.poll(sorted, POLL).toEqual([named('old'), named('old'), []]);
       await expect.poll(async () => (await admin('topic delete orders --dry-run')).out, POLL).toContain('To undo');
       expect(await admin('topic delete orders')).toMatchObject({ code: 0 });
       await moved.endAsync();
-      await connect(third, 'moved', got.moved);
+      const returned = await connect(third, 'moved', got.moved);
       await (await connect(third, 'late', got.late)).subscribeAsync('orders/#', { qos: 1 });
       expect(await admin('topic restore orders')).toMatchObject({ code: 0 });
       await publishAll('new');
       await expect.poll(sorted, POLL).toEqual([named('old', 'new'), named('old', 'new'), named('new')]);
+      // two of them skip a backlog in the topic that the next message creates again
+      for (const client of [returned, member]) await settle(client).then(() => client.endAsync());
+      await publishAll('skipped');
+      await expect.poll(() => sorted()[2], POLL).toEqual(named('new', 'skipped'));
+      expect(await admin('topic delete orders')).toMatchObject({ code: 0 });
+      await publishAll('between');
+      await connect(second, 'moved', got.moved);
+      await connect(first, 'member', got.shared);
+      const before = named('old', 'new', 'between');
+      await expect.poll(() => sorted().slice(0, 2), POLL).toEqual([before, before]);
+      expect(await admin('topic restore orders')).toMatchObject({ code: 0 });
+      const all = named('old', 'new', 'between', 'skipped');
+      await expect.poll(sorted, POLL).toEqual([all, all, named('new', 'between', 'skipped')]);
     } finally {
       await Promise.all(nodes.ids.map((id) => nodes.node(id).kill()));
     }
@@ -371,6 +387,79 @@ test('retained messages are gone until the undo, which does not replace newer on
   expect(await retained()).toEqual(['new b']);
   await run(node, 'topic restore orders');
   expect(await retained()).toEqual(['new b', 'old a']);
+});
+
+/** Appends a retained message as a Kafka client can, with a timestamp that is this far from now. */
+async function appendDated(node, name, payload, fromNowMs) {
+  const headers = toHeaders({ qos: 1, retain: true, properties: {} });
+  const record = { timestamp: Date.now() + fromNowMs, key: Buffer.from(name), value: Buffer.from(payload), headers };
+  await shardOf(node, 'orders').append([encodeBatch([record])]);
+}
+
+test.each(['no restart', 'a restart'])(
+  'a subscription made after a deletion and %s starts where the shard ended, whatever the timestamps',
+  async (between) => {
+    let { site, node } = await started();
+    const got = { online: [], offline: [] };
+    await publish(node, 'orders/1', 'old');
+    await appendDated(node, 'orders/1', 'old, dated ahead', 600_000);
+    await run(node, 'topic delete orders');
+    if (between === 'a restart') {
+      await node.stop();
+      node = await site.start();
+    }
+    for (const id of ['online', 'offline']) {
+      const client = await connect(node, id, got[id]);
+      await client.subscribeAsync('orders/#', { qos: 1 });
+      if (id === 'offline') await client.endAsync();
+    }
+    await node.storage.ensureTopic('orders');
+    await appendDated(node, 'orders/1', 'new, dated back', -600_000);
+    await run(node, 'topic restore orders');
+    await connect(node, 'offline', got.offline);
+    await publish(node, 'orders/1', 'last');
+    const all = ['new, dated back', 'last'];
+    await expect.poll(() => got, POLL).toEqual({ online: all, offline: all });
+  },
+);
+
+test('a topic that is created again has only the retained messages since, whatever their timestamps', async () => {
+  const { node } = await started();
+  const retained = async () => {
+    const { out } = await command(['retained', 'ls', '--json'], { node });
+    return out.match(/orders\/\w+/g).sort();
+  };
+  await publish(node, 'orders/a', 'old', true);
+  await appendDated(node, 'orders/b', 'old, dated ahead', 600_000);
+  expect(await retained()).toEqual(['orders/a', 'orders/b']);
+  await run(node, 'topic delete orders');
+  await publish(node, 'orders/c', 'new', true);
+  await appendDated(node, 'orders/d', 'new, dated back', -600_000);
+  expect(await retained()).toEqual(['orders/c', 'orders/d']);
+  // a retained message outlives its record
+  await MISTAKES['a trim'](node);
+  expect(await retained()).toEqual(['orders/c', 'orders/d']);
+});
+
+test.each([
+  [1, undefined],
+  [2, 'device'],
+])('a message of QoS %i that arrives during a deletion gets a reason to send it again', async (qos, clientId) => {
+  const { node } = await started();
+  const properties = { sessionExpiryInterval: clientId ? 60 : 0 };
+  const options = { protocolVersion: 5, reconnectPeriod: 0, clientId, properties };
+  const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${portOf(node, 'mqtt')}`, options);
+  onTestFinished(() => client.endAsync(true));
+  await client.publishAsync('orders/1', 'old', { qos });
+  await node.storage.services.allowLastReads(node.storage.topic('orders').id);
+  const refusal = vi.spyOn(node.storage.services.fences, 'refusal');
+  const reason = client.publishAsync('orders/1', 'during', { qos }).catch(({ code }) => code);
+  await expect.poll(() => refusal.mock.calls.length, POLL).toBeGreaterThan(0);
+  await run(node, 'topic delete orders');
+  expect(await reason).toBe(0x83);
+  await client.publishAsync('orders/1', 'during', { qos });
+  await run(node, 'topic restore orders');
+  expect((await recordsOf(node, 'orders')).map((record) => record.split(' ')[1])).toEqual(['old', 'during']);
 });
 
 test('a delayed message that fell due while its topic was deleted arrives after the undo', async () => {
