@@ -62,9 +62,16 @@ function keyIn({ key, keyBase64 }: KeyQuery): Uint8Array {
 interface TopicIndex {
   readonly keys: KeyIndex;
   shards: number;
+  /** The topic's undos and its shards' log starts when the index began. */
+  readonly version: Version;
   /** Number of lookups in progress. */
   activeLookups: number;
   idle: Timer | undefined;
+}
+
+interface Version {
+  readonly turn: number;
+  readonly starts: readonly number[];
 }
 
 class KeyIndexCache {
@@ -80,7 +87,7 @@ class KeyIndexCache {
   }
 
   async newest(topic: Topic, key: Uint8Array): Promise<RecordJson | undefined> {
-    const index = this.#indexFor(topic);
+    const index = this.#indexFor(topic, await this.#versionOf(topic));
     const { keys } = index;
     index.idle?.cancel();
     index.activeLookups++;
@@ -90,18 +97,29 @@ class KeyIndexCache {
       const record = await keys.get(key);
       return record && toJson(record, record.shard);
     } finally {
-      if (--index.activeLookups === 0)
-        index.idle = this.#context.clock.timer(keys.isFull ? 0 : IDLE_MS, () => this.#drop(topic.id));
+      const isUnused = --index.activeLookups === 0;
+      if (isUnused && this.#topics.get(topic.id) !== index) keys.close();
+      else if (isUnused) index.idle = this.#context.clock.timer(keys.isFull ? 0 : IDLE_MS, () => this.#drop(topic.id));
     }
   }
 
-  #indexFor(topic: Topic): TopicIndex {
+  /** A shard's owner may apply an undo after this node has seen it, so the turn alone is not enough. */
+  async #versionOf(topic: Topic): Promise<Version> {
+    const shards = topic.undo === undefined ? [] : this.#context.storage().shards(topic);
+    const offsets = await Promise.all(shards.map((shard) => shard.offsets().catch(() => undefined)));
+    return { turn: topic.undo?.turn ?? 0, starts: offsets.map((one) => one?.logStart ?? Number.POSITIVE_INFINITY) };
+  }
+
+  #indexFor(topic: Topic, version: Version): TopicIndex {
     const shards = this.#context.storage().shards(topic);
+    const { turn, starts } = this.#topics.get(topic.id)?.version ?? version;
+    if (turn < version.turn || version.starts.some((start, shard) => start < (starts[shard] ?? 0)))
+      this.#drop(topic.id);
     let index = this.#topics.get(topic.id);
     if (index === undefined) {
       this.#evictIfFull();
       const keys = new KeyIndex([], { ...this.#context, most: MAX_KEYS });
-      index = { keys, shards: 0, activeLookups: 0, idle: undefined };
+      index = { keys, shards: 0, version, activeLookups: 0, idle: undefined };
       this.#topics.set(topic.id, index);
     }
     for (const shard of shards.slice(index.shards)) index.keys.add(shard);
@@ -123,7 +141,7 @@ class KeyIndexCache {
   #drop(id: string): void {
     const index = this.#topics.get(id);
     index?.idle?.cancel();
-    index?.keys.close();
+    if (index?.activeLookups === 0 || this.#context.signal.aborted) index?.keys.close();
     this.#topics.delete(id);
   }
 }

@@ -92,7 +92,8 @@ export async function changeEffects(
   const ofLog = deleting.filter(({ setting }) => !setting.startsWith('table.'));
   const unanswered = new Set<Shard>();
   // compaction and expiry rewrite segments, so only a snapshot has their records
-  const takesOldest = ofLog.length > 0 && ofLog.every(({ takes }) => takes === 'old' || takes === 'excess');
+  const limits = ofLog.filter(({ takes }) => takes !== 'owed');
+  const takesOldest = limits.length > 0 && limits.every(({ takes }) => takes === 'old' || takes === 'excess');
   const undoMs = takesOldest ? await undoTime(context, topic) : 0;
   const lossOf = (shard: Shard): Promise<Loss> => lossByChange(context, shard, ofLog, after, unanswered);
   const [inLog, ...others] = await Promise.all([

@@ -137,6 +137,22 @@ test('the output of a lowered retention says how to undo it', async () => {
   expect(await recordsOf(node, 'orders')).toEqual(RECORDS);
 });
 
+test('a lowered built-in retention names the undo too', async () => {
+  const { node } = await backedUp(SETS);
+  expect(await run(node, 'topic alter orders --retention 30ms --dry-run')).toContain('To undo it within 7d');
+});
+
+test('a lookup by key finds the keys that an undo has brought back', async () => {
+  const { node } = await backedUp();
+  await run(node, 'topic create state --cleanup compact');
+  await run(node, 'pub state old-value --key old');
+  await run(node, 'topic delete state');
+  await run(node, 'pub state new-value --key new');
+  expect(await command(['topic', 'get', 'state', 'old'], { node })).toMatchObject({ code: 1 });
+  await run(node, 'topic restore state');
+  expect(await run(node, 'topic get state old')).toContain('old-value');
+});
+
 test('a topic that is deleted again just after its restore is still in the snapshot', async () => {
   const site = await Site.open();
   const node = await site.start();
