@@ -39,8 +39,10 @@ export interface UndoState {
   readonly turn: number;
   /** The wall time since which it is deleted. */
   readonly deletedAt?: number;
-  /** Set if the latest turn is a re-creation by a client, with the settings from before the deletion. */
-  readonly recreated?: { readonly deletedAt: number; readonly overrides: TopicOverrides };
+  /** Set if the latest turn is an undo: its wall time, and for how long its records had been removed. */
+  readonly undone?: { readonly at: number; readonly afterMs: number };
+  /** Set if the latest turn is a re-creation by a client, with the annotations from before the deletion. */
+  readonly recreated?: { readonly deletedAt: number; readonly annotations?: TopicOverrides['annotations'] };
 }
 
 /** A topic's name with each `.` replaced by `_`, as in Kafka's metric names. */

@@ -6,6 +6,7 @@
  */
 
 import { liveKey } from '../chain/chain.ts';
+import { expiryOf } from '../chain/removals.ts';
 import type { EngineInfo } from '../engine/instance.ts';
 import type { ArchiveReader } from '../engine.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
@@ -171,7 +172,7 @@ async function restoreManifests(options: RestoreOptions): Promise<RestoreReport>
       const { segments, ...findings } = (found && hidden.get(found)) ?? { segments: [] };
       const whole = found && { ...found, segments };
       const chain = restoredChain(whole, { topicId: topic.id, shard, now, elapsedMs, engine: settings.engine, tierOf });
-      return { ...chain, ...findings };
+      return { ...chain, head: { ...chain.head, expiry: expiryOf(settings) }, ...findings };
     });
     const changed = changedSettings(topic.settings, settings);
     const followsDefault = followsDefaultEngine(topic, options);

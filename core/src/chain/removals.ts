@@ -12,9 +12,12 @@ export interface Removal {
   readonly from: number;
   /** Wall time. */
   readonly at: number;
-  /** What applied before. Records that it would have deleted by now are given up. */
+  /**
+   * What applied before. Records that it would have deleted by now are given up, but only once a record from after the
+   * removal is among them, since readers may have held the earlier ones.
+   */
   readonly expiry: Expiry;
-  /** For a deletion: where the shard ended. Nothing is given up for its age until a later record has expired too. */
+  /** For a deletion: where the shard ended. */
   readonly end?: number;
 }
 

@@ -12,6 +12,7 @@ import { encodeBatch } from '../batch/records-encode.ts';
 import type { GapOutcomes } from '../batch/transactions/aborted.ts';
 import { type EpochStart, type SegmentRow, SegmentStats } from '../chain/chain.ts';
 import { highestPeak } from '../chain/peak.ts';
+import { expiryOf } from '../chain/removals.ts';
 import type { EngineInstance } from '../engine/instance.ts';
 import { resetRow, resetState } from '../mirror/reset.ts';
 import { type ChainPlan, gapRow } from '../recovery/chain-plan.ts';
@@ -116,6 +117,7 @@ export async function restoreShard(plan: PlannedShard, options: RestoreShardOpti
   }
   const epoch = parts.reduce((highest, part) => Math.max(highest, part.epoch), Math.max(bounds.epoch, listed.epoch));
   const head = {
+    expiry: expiryOf(topic.settings),
     epoch: epoch + skips.epochs,
     owner: 0,
     logStart,

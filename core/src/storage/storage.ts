@@ -335,13 +335,15 @@ class NodeStorage implements InternalStorage {
     refuseIfProtected(topic);
     const remove = async (): Promise<void> => {
       const { keptTopics } = this.services;
-      const mayBeKept = !options?.isFinal && !options?.erase && canUndo(this.#environment, topic);
-      const isKept = mayBeKept && (await keptTopics.isOn());
+      // nobody wants this topic back, but it may have the records of the deleted one that it continues
+      const isWanted = !options?.isFinal || (await keptTopics.keepsEarlier(topic));
+      const isKept = isWanted && !options?.erase && canUndo(this.#environment, topic) && (await keptTopics.isOn());
       if (isKept) await keptTopics.beforeDeletion(topic);
       // during the wait, another request may have deleted the topic and a new one may have taken its name
       if (this.topic(name)?.id !== topic.id) throw unknownTopic(name);
       if (options?.ifUnchanged === true && this.topic(name) !== topic) throw changedConcurrently(name);
       await this.#changes.delete(name, isKept ? 'undo' : options?.erase ? 'nothing' : 'backups');
+      if (isKept && options?.isFinal) await this.#changes.releaseName(name);
       await this.#manifests.waitUntilListed(topic);
       this.#background.runFor('upkeep', topic.id);
     };

@@ -57,7 +57,8 @@ async function* unopenedWithTrimmedRecords(
       const topic = table.byId(topicId)?.topic;
       const isOutdated = topic !== undefined && isBehind(head, topic);
       if (isOutdated) keepMs ??= await environment.keepTime.refresh();
-      const mayUndo = head.removals !== undefined || (isOutdated && (keepMs !== 0 || topic.undo !== undefined));
+      const mustFollow = isOutdated && (keepMs !== 0 || topic.undo !== undefined || head.expiry === undefined);
+      const mayUndo = head.removals !== undefined || mustFollow;
       if (mayFreeSpace || mayUndo || dueAt <= environment.clock.wall()) yield { topicId, shard };
       else options.dueAt(topicId, dueAt);
     }

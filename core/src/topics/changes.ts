@@ -17,6 +17,7 @@ import {
 } from '../settings/internal.ts';
 import { alteredOverrides } from '../settings/retention-origin.ts';
 import { mergeOverrides, resolveSettings } from '../settings/settings.ts';
+import { instancesOf } from '../settings/tiers.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
 import { canUndo } from '../shard/upkeep/removals.ts';
 import type { Topic, TopicOverrides } from '../topic.ts';
@@ -162,9 +163,8 @@ export class TopicChanges {
     if (mirror !== undefined) this.#checkMirror(row);
     if (options.validateOnly) return topicOf(row, this.#table.policy);
     const deleted = this.#table.stored.get(name);
-    const continues = options.continues === true && canUndo(this.#environment, topicOf(row, this.#table.policy));
     if (deleted !== undefined && deleted.row.undo?.deletedAt !== undefined) {
-      const recreated = continues ? await this.#recreate(deleted, row) : await this.releaseName(name);
+      const recreated = options.continues ? await this.#recreate(deleted, overrides) : await this.releaseName(name);
       if (recreated !== undefined) return recreated;
     }
     for (const owner of this.#environment.holds.owners()) await owner.beforeCreate(name);
@@ -187,10 +187,13 @@ export class TopicChanges {
     return await this.#create(name, options, absent, mirror, tries + 1);
   }
 
-  /** @returns undefined if the deleted topic's row has changed */
-  async #recreate(deleted: KnownTopic, created: TopicRow): Promise<Topic | undefined> {
+  /** @returns undefined if the deleted topic's row has changed, or if it cannot continue and has lost its name */
+  async #recreate(deleted: KnownTopic, wanted: TopicOverrides): Promise<Topic | undefined> {
     await this.#environment.keepTime.refresh();
-    const row = recreatedRow(deleted.row, created, (at) => this.#environment.keepTime.keeps(at));
+    const row = recreatedRow(deleted.row, wanted, (at) => this.#environment.keepTime.keeps(at));
+    const topic = topicOf(row, this.#table.policy);
+    const hasInstances = instancesOf(topic.settings).every((instance) => this.#environment.engines.has(instance));
+    if (!hasInstances || !canUndo(this.#environment, topic)) return await this.releaseName(row.name);
     this.#checkShardLimit(row.name, row.shards);
     return await this.#replace(row, deleted.revision).catch((error: unknown) => {
       if (!isStorageError(error, 'META_GUARD_FAILED')) throw error;

@@ -11,22 +11,28 @@ import { type Expiry, expiresSooner, expiryOf, widest } from '../chain/removals.
 import { getTopicHold } from '../settings/hold.ts';
 import { NO_MQTT_NAME } from '../settings/mqtt-name.ts';
 import type { TopicPolicy } from '../settings/policy.ts';
-import { alteredOverrides } from '../settings/retention-origin.ts';
+import { alteredOverrides, RETENTION_ORIGIN_ANNOTATION } from '../settings/retention-origin.ts';
 import { mergeOverrides } from '../settings/settings.ts';
-import type { TopicOverrides } from '../topic.ts';
+import type { TopicOverrides, UndoState } from '../topic.ts';
 import { type TopicRow, topicOf } from './table.ts';
 
 export function deletedRow(row: TopicRow, deletedAt: number): TopicRow {
   return { ...row, undo: { turn: 0, ...row.undo, deletedAt } };
 }
 
-/** It has the settings of a new topic. @param isKept whether a removal at this time can still be undone */
-export function recreatedRow(deleted: TopicRow, created: TopicRow, isKept: (at: number) => boolean): TopicRow {
-  const { turn = 0, deletedAt = 0, recreated: earlier } = deleted.undo ?? {};
-  // the settings that somebody chose, and not those that the first re-creation has left
-  const overrides = earlier && isKept(earlier.deletedAt) ? earlier.overrides : deleted.overrides;
-  const shards = Math.max(deleted.shards, created.shards);
-  return { ...created, id: deleted.id, shards, undo: { turn: turn + 1, recreated: { deletedAt, overrides } } };
+/**
+ * It keeps its shards and settings, so that its records stay where and as they are. Annotations belong to its users.
+ * @param wanted what its creator asks for. @param isKept whether a removal at this time can still be undone
+ */
+export function recreatedRow(deleted: TopicRow, wanted: TopicOverrides, isKept: (at: number) => boolean): TopicRow {
+  const { id, name, shards, lowered, undo: { turn = 0, deletedAt = 0, recreated: earlier } = {} } = deleted;
+  const { annotations: { [RETENTION_ORIGIN_ANNOTATION]: origin, ...own } = {}, ...settings } = deleted.overrides;
+  const kept = mergeOverrides(settings, origin ? { annotations: { [RETENTION_ORIGIN_ANNOTATION]: origin } } : {});
+  const { shards: _, ...changes } = wanted;
+  // those of its first users, and not what the first re-creation has left
+  const annotations = earlier && isKept(earlier.deletedAt) ? earlier.annotations : own;
+  const undo = { turn: turn + 1, recreated: { deletedAt, annotations } };
+  return { id, name, shards, overrides: alteredOverrides(kept, changes), lowered, undo };
 }
 
 /**
@@ -35,12 +41,13 @@ export function recreatedRow(deleted: TopicRow, created: TopicRow, isKept: (at: 
  */
 export function undoneRow(
   row: TopicRow,
+  times: NonNullable<UndoState['undone']>,
   expiries: readonly Expiry[],
   policy: TopicPolicy,
   isKept: (at: number) => boolean,
 ): TopicRow {
   const { turn = 0, recreated } = row.undo ?? {};
-  const own = recreated && isKept(recreated.deletedAt) ? beforeDeletion(recreated.overrides, row) : row.overrides;
+  const own = recreated && isKept(recreated.deletedAt) ? beforeDeletion(recreated.annotations, row) : row.overrides;
   const expiryWith = (changes: TopicOverrides): Expiry =>
     expiryOf(topicOf({ ...row, overrides: mergeOverrides(own, changes) }, policy).settings);
   const wanted = expiries.reduce(widest, expiryWith({}));
@@ -49,7 +56,7 @@ export function undoneRow(
     ...row,
     overrides: own,
     lowered: oldest === undefined ? row.lowered : lowered,
-    undo: { turn: turn + 1 },
+    undo: { turn: turn + 1, undone: times },
   };
   if (!expiresSooner(wanted, expiryWith({}))) return undone;
   const inherited = expiryWith({ retention: { ms: null, bytes: null }, cleanup: null });
@@ -66,14 +73,14 @@ export function undoneRow(
  * A queue that has claimed the topic since keeps its claim. It owns the topic, and so trims it, only if a queue did
  * before. An annotation whose value is a queue's id says so.
  */
-function beforeDeletion(before: TopicOverrides, { overrides: { annotations = {} } }: TopicRow): TopicOverrides {
+function beforeDeletion(earlier: TopicOverrides['annotations'] = {}, { overrides }: TopicRow): TopicOverrides {
+  const { annotations = {} } = overrides;
   const added = Object.fromEntries(Object.entries(annotations).filter(([key]) => !(key in NO_MQTT_NAME)));
-  const earlier = before.annotations ?? {};
   const [queue, earlierQueue] = [added, earlier].map(
     (stored) => getTopicHold({ annotations: stored as Record<string, string> })?.id, // stored, so no null
   );
-  if (queue === undefined) return { ...before, annotations: { ...added, ...earlier } };
+  if (queue === undefined) return { ...overrides, annotations: { ...added, ...earlier } };
   const passedOn = Object.entries(earlier).map(([key, value]) => [key, value === earlierQueue ? queue : value]);
   const claim = Object.entries(added).filter(([, value]) => value !== queue);
-  return { ...before, annotations: Object.fromEntries([...passedOn, ...claim]) };
+  return { ...overrides, annotations: Object.fromEntries([...passedOn, ...claim]) };
 }

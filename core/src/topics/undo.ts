@@ -27,6 +27,8 @@ export interface Kept {
   /** The wall times of the oldest removal, and until which it is kept at least. */
   readonly at: number;
   readonly until: number;
+  /** Of its latest deletion, also if a client has created it again. */
+  readonly deletedAt: number | undefined;
   /** By shard. */
   readonly heads: readonly HeadRow[];
 }
@@ -49,16 +51,19 @@ export class Undo {
     return (await this.#environment.keepTime.refresh()) > 0;
   }
 
+  /** Whether a client has created the topic again after a deletion that can still be undone. */
+  async keepsEarlier({ undo }: Topic): Promise<boolean> {
+    return undo?.recreated !== undefined && (await this.#environment.keepTime.stillKeeps(undo.recreated.deletedAt));
+  }
+
   /** `kept` while a deletion under this name can be undone in place. Otherwise the topic that Meta has now, if any. */
   async afterDeletion(name: string): Promise<Topic | 'kept' | undefined> {
     const { meta, keepTime } = this.#environment;
-    const isKept = ({ undo }: Partial<TopicRow> = {}): boolean =>
-      [undo?.deletedAt, undo?.recreated?.deletedAt].some((at) => at !== undefined && this.#isKept(at));
-    if (isKept(this.#table.stored.get(name)?.row)) return 'kept';
+    if (this.#deletedAt(this.#table.stored.get(name)?.row) !== undefined) return 'kept';
     await keepTime.refresh();
     const found = await meta.get(topicKey(name));
     const row = found && topicCodec.decode(found.value, found.key);
-    if (isKept(row)) return 'kept';
+    if (this.#deletedAt(row) !== undefined) return 'kept';
     return row === undefined || row.undo?.deletedAt !== undefined ? undefined : topicOf(row, this.#table.policy);
   }
 
@@ -79,7 +84,8 @@ export class Undo {
       const current = heads.filter((head) => recreated !== undefined || (head.turn ?? 0) >= turn);
       const times = [deletedAt, recreated?.deletedAt, ...current.map(({ removals }) => removals?.[0]?.at)];
       const at = Math.min(...times.filter((time): time is number => time !== undefined && this.#isKept(time)));
-      if (Number.isFinite(at)) found.push({ row, revision, state, at, until: at + keepTime.ms, heads });
+      if (Number.isFinite(at))
+        found.push({ row, revision, state, at, until: at + keepTime.ms, deletedAt: this.#deletedAt(row), heads });
     };
     const named = wanted === undefined ? undefined : await meta.get(topicKey(wanted));
     for await (const { key, value, revision } of wanted === undefined ? rowsOf(meta, TOPICS) : named ? [named] : []) {
@@ -91,7 +97,7 @@ export class Undo {
       const isWanted = wanted === undefined || wanted === row.name || wanted === row.id;
       if (isWanted && row.undo?.deletedAt !== undefined) await add(row, revision, 'replaced');
     }
-    return found.sort((a, b) => (b.row.undo?.deletedAt ?? b.at) - (a.row.undo?.deletedAt ?? a.at));
+    return found.sort((a, b) => (b.deletedAt ?? b.at) - (a.deletedAt ?? a.at));
   }
 
   /** The wall time of the topic's latest trim, purge or change that deletes more, unless that has been undone. */
@@ -128,16 +134,21 @@ export class Undo {
   }
 
   /** The topic as it would be after the undo, and the commit that makes it so. */
-  plan({ row, revision, heads }: Kept): { readonly topic: Topic; readonly mutation: Omit<MetaMutation, 'id'> } {
+  plan({ row, revision, heads, at: since }: Kept): {
+    readonly topic: Topic;
+    readonly mutation: Omit<MetaMutation, 'id'>;
+  } {
     const expiries = heads.flatMap(({ removals = [] }) => removals.map(({ expiry }) => expiry));
-    const undone = undoneRow(row, expiries, this.#table.policy, (at) => this.#isKept(at));
+    const now = Math.floor(this.#environment.clock.wall());
+    const times = { at: now, afterMs: Math.max(0, now - since) };
+    const undone = undoneRow(row, times, expiries, this.#table.policy, (at) => this.#isKept(at));
     const key = topicKey(row.name);
     const mutation = { guards: [{ key, revision }], puts: [{ key, value: topicCodec.encode(undone) }] };
     return { topic: topicOf(undone, this.#table.policy), mutation };
   }
 
   /** Waits briefly until the shards that have records follow the topic's latest turn. @returns those that do not */
-  async untilApplied({ id, undo }: Topic): Promise<number[]> {
+  async untilApplied({ id, undo }: Pick<TopicRow, 'id' | 'undo'>): Promise<number[]> {
     const { meta, clock, signal } = this.#environment;
     const turn = undo?.turn ?? 0;
     for (const until = clock.monotonic() + SHARDS_TIMEOUT_MS; ; await sleep(this.#environment, POLL_MS)) {
@@ -174,6 +185,10 @@ export class Undo {
   #giveUp(kept: Kept, erases: boolean): Promise<boolean> {
     const key = kept.state === 'deleted' ? topicKey(kept.row.name) : deletingKey(kept.row.id);
     return giveUpDeleted(this.#environment, { ...kept, key }, erases);
+  }
+
+  #deletedAt({ undo }: Pick<TopicRow, 'undo'> = {}): number | undefined {
+    return [undo?.deletedAt, undo?.recreated?.deletedAt].find((at) => at !== undefined && this.#isKept(at));
   }
 
   #isKept(at: number): boolean {

@@ -111,7 +111,10 @@ export async function createTopic(shared: QueueServices, spec: QueueSpec): Promi
   const found = storage.topic(name) ?? (await makeTopic(shared, name, spec));
   const isEarly = found.annotations?.[CREATED_FOR_ANNOTATION] === undefined && holdsEarlyDeadLetters(found);
   const topic = await (isEarly ? adopt(shared, found, spec) : reuse(storage, found, rules));
-  if (isCreatedFor(topic, identity)) return;
+  if (isCreatedFor(topic, identity)) {
+    if (topic.undo?.recreated !== undefined) await continueIn(shared, spec, topic);
+    return;
+  }
   const mirrored = mirrorRefusal(topic);
   if (mirrored !== undefined) throw new AmqpError('PRECONDITION_FAILED', messageWithHint(mirrored));
   const refuse = (why: string): AmqpError =>
@@ -200,6 +203,19 @@ async function makeTopic(shared: QueueServices, name: string, spec: QueueSpec): 
     if (!isStorageError(error) || !(isShardLimitError(error) || error.code === 'TOPIC_MIRRORED')) throw error;
     throw new AmqpError('PRECONDITION_FAILED', messageWithHint(error));
   });
+}
+
+/** For a deleted topic that continues. Its earlier records are the queue's only if they were those of a queue. */
+async function continueIn(shared: QueueServices, { identity, rules }: QueueSpec, topic: Topic): Promise<void> {
+  const { storage } = shared;
+  if (topic.shards <= rules.maxPriority) await storage.alterTopic(topic.name, { shards: rules.maxPriority + 1 });
+  const annotations = (topic.undo?.recreated?.annotations ?? {}) as Record<string, string>; // stored, so no null
+  if (rules.type === 'stream' || getTopicHold({ annotations }) !== undefined) return;
+  const offsets = await Promise.all(storage.shards(topic).map((shard) => shard.offsets()));
+  await progressOf(shared, identity).begin(
+    topic,
+    offsets.map(({ logStart }) => logStart),
+  );
 }
 
 /** Treats the topic as if the queue had created it, with the records that it has. It keeps its rule and subjects. */

@@ -1,6 +1,6 @@
 /** Records the removals that can be undone (`chain/removals.ts`), undoes them, and gives them up. */
 import { isDeepStrictEqual } from 'node:util';
-import type { HeadRow } from '../../chain/chain.ts';
+import { type HeadRow, NEW_HEAD } from '../../chain/chain.ts';
 import { expiresSooner, expiryOf, keptFrom, limitsOf, type Removal, withRemoval } from '../../chain/removals.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { isHeldByQueue } from '../../settings/hold.ts';
@@ -28,7 +28,9 @@ export async function keepTrimmed(log: LogView, isRequested: boolean): Promise<(
 
 /** Whether the head lacks a deletion, an undo or a change of the retention that the topic's row has. */
 export function isBehind(head: HeadRow, topic: Topic): boolean {
-  const hasOtherExpiry = head.expiry !== undefined && !isDeepStrictEqual(head.expiry, expiryOf(topic.settings));
+  // the head of an earlier release has none, and must get it before the retention is lowered
+  const isUsed = head.expiry !== undefined || head.nextSeq > NEW_HEAD.nextSeq;
+  const hasOtherExpiry = isUsed && !isDeepStrictEqual(head.expiry, expiryOf(topic.settings));
   return (head.turn ?? 0) < (topic.undo?.turn ?? 0) || hasOtherExpiry;
 }
 
@@ -82,8 +84,10 @@ export async function endRemovals(log: LogView): Promise<void> {
   const stored = [...log.rows, ...(log.open ? [{ ...log.open.row, end: log.committed }] : [])];
   const full = stored.find((row) => row.base < log.logStart && row.end > from && shortage.affects(row.instance));
   const left = (full ? [] : removals.filter(({ at }) => keepTime.keeps(at))).map((removal) => {
-    const expiredTo = rowsPastRetention(log, limitsOf(removal.expiry), wall, 0).at(-1)?.end ?? 0;
-    const isPast = expiredTo > (removal.end ?? 0) && log.topic.undo?.deletedAt === undefined;
+    const { end: expiredTo = 0, appendMaxTs = 0 } =
+      rowsPastRetention(log, limitsOf(removal.expiry), wall, 0).at(-1) ?? {};
+    const isPast =
+      appendMaxTs > removal.at && expiredTo > (removal.end ?? 0) && log.topic.undo?.deletedAt === undefined;
     return { ...removal, from: Math.max(removal.from, isPast ? Math.min(expiredTo, log.logStart) : 0) };
   });
   if (isDeepStrictEqual(left, removals)) return;

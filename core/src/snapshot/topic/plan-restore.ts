@@ -28,7 +28,7 @@ export function planRestore({ topic, as = topic, at }: RestoreRequest, kept: rea
   if (at !== undefined || newest === undefined) return { kind: 'snapshot', until: at };
   const own = kept.find(({ state }) => state !== 'replaced');
   if (own !== undefined && as === topic) return { kind: 'undo', kept: own };
-  return newest.state === 'removed' ? { kind: 'snapshot', until: newest.at } : { kind: 'deleted', kept: newest };
+  return newest.deletedAt === undefined ? { kind: 'snapshot', until: newest.at } : { kind: 'deleted', kept: newest };
 }
 
 /** A copy never overwrites a topic. */

@@ -28,17 +28,24 @@ export async function snapshotSource(meta: Meta, { folder, manifest, saved }: Fo
 }
 
 /** Like a snapshot at the moment of the deletion, which has left all records where they are. */
-export async function deletedSource(meta: Meta, policy: TopicPolicy, { row, heads }: Kept): Promise<Source> {
-  const { id, name, overrides, undo: { deletedAt: takenAt = 0 } = {} } = row;
+export async function deletedSource(meta: Meta, policy: TopicPolicy, kept: Kept): Promise<Source> {
+  const { row, heads, state, deletedAt: takenAt = 0 } = kept;
+  const { id, name, undo: { turn = 0, recreated } = {} } = row;
+  const overrides =
+    state === 'removed' ? { ...row.overrides, annotations: recreated?.annotations ?? {} } : row.overrides;
   const [shards, segments] = [[] as SavedShard[], new Map<number, SavedSegment[]>()];
   const chains = await readChains(meta, row, [...heads.keys()]);
   for (const [shard, head] of heads.entries()) {
-    const all = chains.get(shard) ?? [];
-    const rows = liveSegments(all).filter(({ end }) => end > keptFrom(head));
+    const continues = state === 'removed' && (head.turn ?? 0) >= turn;
+    const endedAt = continues ? (head.cutAt ?? 0) : Infinity;
+    const all = (chains.get(shard) ?? []).filter(({ base }) => base < endedAt);
+    const rows = liveSegments(all)
+      .map((one) => ({ ...one, end: Math.min(one.end, endedAt) }))
+      .filter(({ end }) => end > keptFrom(head));
     const [first, last] = [rows[0], rows.at(-1)];
     const logStart = Math.max(keptFrom(head), first?.erasedTo ?? first?.base ?? head.logStart);
     // its owner was down, and has not recorded where it ends
-    const isOpen = all.some(({ state }) => state === 'OPEN' || state === 'RECOVERING');
+    const isOpen = !continues && all.some((one) => one.state === 'OPEN' || one.state === 'RECOVERING');
     const bounds = { logStart, end: last?.end ?? logStart, epoch: head.epoch, openFrom: last?.openFrom };
     shards.push({ ...bounds, ...(isOpen && { staleSince: takenAt }) });
     segments.set(

@@ -147,8 +147,7 @@ export class TopicRestores {
     const { meta } = this.#environment;
     const { storage, cluster } = this.#options;
     if (plan.kind !== 'snapshot') {
-      await untilSealed(this.#environment, plan.kept.row.id);
-      const source = await deletedSource(meta, storage.policy, plan.kept);
+      const source = await deletedSource(meta, storage.policy, await this.#whenEnded(plan.kept.row));
       const isSame = ({ id }: SavedTopic): boolean => id === source.saved.id;
       return { source, found: await findTopic(store, { meta, cluster }, isSame, source.takenAt) };
     }
@@ -160,6 +159,20 @@ export class TopicRestores {
     throw new RobustError('SNAPSHOT_UNKNOWN', `no snapshot${when} has the topic ${name}`, {
       hint: 'Check the name. `robust-server topic restore` lists what can be brought back, and `snapshot ls` the snapshots',
     });
+  }
+
+  /** Waits briefly for the owners of a deleted topic's shards to record where those ended. */
+  async #whenEnded(row: TopicRow): Promise<Kept> {
+    const { keptTopics } = this.#options.storage.services;
+    await (row.undo?.deletedAt === undefined ? keptTopics.untilApplied(row) : untilSealed(this.#environment, row.id));
+    return await this.#deleted(row.name, row.id);
+  }
+
+  /** @throws TOPIC_UNKNOWN */
+  async #deleted(name: string, id: string): Promise<Kept> {
+    const kept = (await this.#options.storage.services.keptTopics.list(name)).find(({ row }) => row.id === id);
+    if (kept?.deletedAt !== undefined) return kept;
+    throw new RobustError('TOPIC_UNKNOWN', 'the deleted topic has been erased, has expired or has been restored');
   }
 
   /** Of the latest restore under this name, for a day after its end. */
@@ -227,14 +240,12 @@ export class TopicRestores {
   }
 
   async #attempt(job: RestoreRow, store: BlobStore): Promise<void> {
-    const { storage, cluster } = this.#options;
+    const { cluster } = this.#options;
     const { meta, clock } = this.#environment;
     const { id, snapshot, cluster: owner = cluster } = job.value.from;
     const folder = new SnapshotFolder(store, owner);
     if (snapshot === undefined) {
-      const kept = (await storage.services.keptTopics.list(job.value.from.name)).find(({ row }) => row.id === id);
-      if (kept === undefined || kept.state === 'removed')
-        throw new RobustError('TOPIC_UNKNOWN', 'the deleted topic has been erased, has expired or is in use again');
+      const kept = await this.#deleted(job.value.from.name, id);
       const { source, found } = await this.#find(store, id, { kind: 'deleted', kept });
       return await this.#write(job, folder, source, found);
     }

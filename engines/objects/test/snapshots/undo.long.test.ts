@@ -1,6 +1,7 @@
 /** `topic restore` without options, in a simulated cluster with scheduled snapshots. */
 import { encodeBatch } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
+import { headCodec } from '../../../../core/src/chain/chain.ts';
 import { POLICY } from '../year/cluster.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { backedUp, KEYS, MISTAKES } from './mistakes.ts';
@@ -15,7 +16,8 @@ const KINDS = {
 const ALL = [...KEYS, 'unsaved', 'since'];
 const CASES = Object.keys(KINDS).flatMap((kind) => Object.keys(MISTAKES).map((mistake) => [kind, mistake]));
 
-const recreate = ({ clock, storage }) => clock.run(storage().createTopic('orders', { continues: true }));
+const recreate = ({ clock, storage }, overrides?) =>
+  clock.run(storage().createTopic('orders', { continues: true, overrides }));
 const offsets = ({ clock, cluster }, index = 0) => clock.run(cluster.shard('orders', index).shard.offsets());
 const hot = ({ clock, cluster }) => clock.run(cluster.hot.list({ prefix: '', limit: 10 }));
 
@@ -118,20 +120,83 @@ test('a deleted topic serves no client, and keeps its records beyond their reten
   expect(await keysOf(world, 'copy')).toEqual(KEYS);
 });
 
-test('a topic that a client creates again has new settings, and continues at its offsets', async () => {
+test('a topic that a client creates again keeps its settings and shards, and continues at its offsets', async () => {
   const world = await backedUp({ shards: 2, cleanup: 'compact' });
   for (const key of ['fourth', 'fifth']) {
     await world.commit('deletion');
-    expect(await recreate(world)).toMatchObject({ shards: 2, settings: { cleanup: 'delete' } });
+    expect(await recreate(world, { shards: 6 })).toMatchObject({ shards: 2, settings: { cleanup: 'compact' } });
     const { base } = await world.write('orders', key);
     expect([await world.offsetsOf('orders'), await offsets(world, 1)]).toMatchObject([[base], { committed: 0 }]);
   }
   const { notes } = await world.backup.restoreTopic('orders');
-  expect([await keysOf(world, 'orders'), notes]).toEqual([
-    [...KEYS, 'fourth', 'fifth'],
-    ['With the earlier value of cleanup.'],
-  ]);
+  expect([await keysOf(world, 'orders'), notes]).toEqual([[...KEYS, 'fourth', 'fifth'], []]);
 });
+
+test('an undo leaves the settings that were changed since the deletion', async () => {
+  const world = await backedUp({ retention: { ms: DAY } });
+  await world.commit('deletion');
+  await recreate(world);
+  const changes = { retention: { ms: -1 }, protected: true };
+  await world.clock.run(world.storage().alterTopic('orders', changes));
+  await world.backup.restoreTopic('orders');
+  expect(world.storage().topic('orders').settings).toMatchObject(changes);
+});
+
+test('the records of an archived topic stay in the archive when a client creates it again', async () => {
+  const world = await backedUp(ARCHIVED);
+  await world.commit('deletion');
+  await recreate(world);
+  await world.write('orders', 'since');
+  await world.wait(DAY);
+  const { rows } = world.cluster.shard('orders', 0).shard.log;
+  expect(new Set(rows.map(({ instance }) => instance))).toEqual(new Set(['lake']));
+});
+
+test.each(Object.keys(KINDS))('the copy of a deleted %s topic ends with it, after a re-creation', async (kind) => {
+  const world = await backedUp(KINDS[kind]);
+  await world.write('orders', 'unsaved');
+  await world.clock.run(world.storage().deleteTopic('orders'));
+  await recreate(world);
+  await world.write('orders', 'since', 2000);
+  await world.backup.restoreTopic('orders', { as: 'early' });
+  await world.wait(2 * DAY);
+  await world.backup.restoreTopic('orders', { as: 'late' });
+  for (const name of ['early', 'late']) expect(await keysOf(world, name)).toEqual([...KEYS, 'unsaved']);
+  expect(await keysOf(world, 'orders')).toEqual(['since']);
+});
+
+test('the final deletion of a re-created topic leaves what was kept of the earlier one', async () => {
+  const world = await backedUp({});
+  await world.write('orders', 'unsaved');
+  await world.commit('deletion');
+  const { id } = await recreate(world);
+  await world.clock.run(world.storage().deleteTopic('orders', { isFinal: true }));
+  expect((await recreate(world)).id).not.toBe(id);
+  await world.backup.restoreTopic('orders', { as: 'copy' });
+  expect(await keysOf(world, 'copy')).toEqual([...KEYS, 'unsaved']);
+});
+
+test.each(['copy', 'upgraded'])(
+  'a lowered retention is undone in a shard that nobody has written to: %s',
+  async (name) => {
+    const world = await backedUp(KINDS.journal);
+    const { clock, cluster, backup } = world;
+    await backup.restoreTopic('orders', { as: name });
+    if (name === 'upgraded') {
+      const [{ meta }, key] = [world.storage().environment, `shard/${world.storage().topic(name).id}/0`];
+      const { expiry, ...head } = headCodec.decode((await clock.run(meta.get(key))).value, key);
+      await clock.run(meta.commit({ id: 'as released', puts: [{ key, value: headCodec.encode(head) }] }));
+      cluster.running[0].process.kill();
+      await cluster.start(1);
+      await world.pass();
+    }
+    await clock.run(world.storage().alterTopic(name, { retention: { ms: 30 } }));
+    await world.wait(DAY);
+    expect(await keysOf(world, name)).toEqual([]);
+    await backup.restoreTopic(name);
+    expect(await keysOf(world, name)).toEqual(KEYS);
+  },
+);
 
 test.each(Object.keys(KINDS))(
   'a %s topic that is created anew starts at 0, and a copy has the old one',
@@ -170,6 +235,8 @@ test.each(['commit', 'abort'])('a transaction can %s while its topic is deleted'
   await world.commit('deletion');
   const kept = world.storage().shard(world.storage().keptTopic(shard.topic.id), 0);
   await world.clock.run(kept.endTransaction({ producerId: 7, producerEpoch: 0, outcome }));
+  await world.backup.restoreTopic('orders', { as: 'copy' });
+  expect(await keysOf(world, 'copy')).toEqual([...KEYS, ...(outcome === 'commit' ? ['open'] : [])]);
   await world.backup.restoreTopic('orders');
   await world.write('orders', 'new');
   expect(await keysOf(world, 'orders')).toEqual([...KEYS, ...(outcome === 'commit' ? ['open'] : []), 'new']);
@@ -205,6 +272,35 @@ test('a lowered retention is undone before any shard has noticed it', async () =
     KEYS,
     7 * DAY,
   ]);
+});
+
+test.each(['trim', 'retention'])(
+  'a %s is undone for records that a reader has kept beyond their retention',
+  async (mistake) => {
+    const hold = { 'robust.reader-hold.queue': JSON.stringify({ id: 'queue', name: 'a queue' }) };
+    const world = await backedUp({ ...KINDS.journal, retention: { ms: DAY }, annotations: hold });
+    await world.wait(2 * DAY);
+    if (mistake === 'retention') {
+      const changes = { retention: { ms: 30 }, annotations: { 'robust.reader-hold.queue': null } };
+      await world.clock.run(world.storage().alterTopic('orders', changes));
+    } else await world.commit(mistake);
+    await world.wait(3 * HOUR);
+    expect(await keysOf(world, 'orders')).toEqual([]);
+    await world.clock.run(world.storage().alterTopic('orders', { annotations: hold }));
+    await world.backup.restoreTopic('orders');
+    expect(await keysOf(world, 'orders')).toEqual(KEYS);
+  },
+);
+
+test('records that grew too old while their topic was deleted get their retention again', async () => {
+  const world = await backedUp({ ...KINDS.journal, retention: { ms: DAY } });
+  await world.commit('deletion');
+  await world.wait(3 * DAY);
+  await world.backup.restoreTopic('orders');
+  await world.wait(20 * HOUR);
+  expect(await keysOf(world, 'orders')).toEqual(KEYS);
+  await world.wait(6 * HOUR);
+  expect(await keysOf(world, 'orders')).toEqual([]);
 });
 
 test('an undo does not lower a retention that was raised since', async () => {
