@@ -1,6 +1,8 @@
 import { RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
 import { STORE_WAITS } from '@robustmq/core/internal/broker';
 import { settlesWithin } from '@robustmq/core/internal/runtime';
+import { servicesOf } from '@robustmq/core/internal/storage';
+import { isFromBeforeDeletion } from '../log/kept-shards.ts';
 import { validateRecord } from '../state/target.ts';
 import { rerouted } from '../topics/late-appends.ts';
 import { shardOf } from '../topics/partitioner.ts';
@@ -145,9 +147,10 @@ export class DueMessageLoader {
       const { key } = message;
       const dueAt = message.address.cron === undefined ? message.dueAt : entry.dueAt;
       try {
-        message = (await this.#rerouted(message)) ?? message;
+        const isHidden = isFromBeforeDeletion(this.#topicOf(message.address), message.storedAt);
+        message = (isHidden ? undefined : await this.#rerouted(message)) ?? message;
         const { address } = message;
-        const topic = this.#topicOf(address);
+        const topic = isHidden ? undefined : this.#topicOf(address);
         if (topic === undefined) {
           if (!(await this.#isTopicDeleted(message, deleted)))
             throw new StorageError('TOPIC_UNKNOWN', `no topic ${address.topic}`);
@@ -236,9 +239,14 @@ export class DueMessageLoader {
    * Whether the target topic was deleted. A missing topic is not enough, because a node may receive messages for a
    * topic before it learns that the topic exists.
    */
-  async #isTopicDeleted({ address, dueAt }: ReadMessage, lookups: Map<string, Promise<boolean>>): Promise<boolean> {
+  async #isTopicDeleted(
+    { address, dueAt, storedAt }: ReadMessage,
+    lookups: Map<string, Promise<boolean>>,
+  ): Promise<boolean> {
     const { storage, clock } = this.#port;
-    const { topicId } = address;
+    const [{ topicId }, recreated] = [address, this.#topicOf(address)];
+    if (recreated !== undefined && isFromBeforeDeletion(recreated, storedAt))
+      return !(await servicesOf(storage).keptTopics.keepsEarlier(recreated));
     if (topicId === undefined) return clock.wall() > dueAt + MISSING_TOPIC_TIMEOUT_MS;
     const lookup = lookups.get(topicId) ?? storage.isDeleted(topicId);
     lookups.set(topicId, lookup);

@@ -1,4 +1,5 @@
 /** Lists waiting messages for operators. The shards' owners supply the offsets, and any node reads the messages. */
+
 import {
   type Clock,
   isStorageError,
@@ -8,6 +9,7 @@ import {
   StorageError,
   type Topic,
 } from '@robustmq/core';
+import { isFromBeforeDeletion } from '../log/kept-shards.ts';
 import type { DelayedHost } from './delayed-host.ts';
 import type { PageQuery } from './delayed-machine.ts';
 import type { Address } from './delayed-records.ts';
@@ -80,7 +82,8 @@ export async function listMessages(
   for (const shard of shards) {
     const offsets = first.filter((one) => one.shard === shard.index).map(({ offset }) => offset);
     for await (const message of messagesAt(shard, offsets, { clock, timeoutMs: READ_TIMEOUT_MS }))
-      read.set(idOf(shard.index, message.offset), toWaitingMessage(shard.index, message));
+      if (!isOfEarlierTopic(storage, message))
+        read.set(idOf(shard.index, message.offset), toWaitingMessage(shard.index, message));
   }
   const messages = first.flatMap(({ shard, offset, dueAt, held }) => {
     const message = read.get(idOf(shard, offset));
@@ -128,11 +131,18 @@ export async function findMessage(
   try {
     const options = { clock, timeoutMs: READ_TIMEOUT_MS };
     for await (const found of messagesAt(storage.shard(host.topic, shard), [offset], options))
-      return { message: toWaitingMessage(shard, found), shard, offset, key: found.key };
+      if (!isOfEarlierTopic(storage, found))
+        return { message: toWaitingMessage(shard, found), shard, offset, key: found.key };
   } catch (error) {
     if (!isStorageError(error, 'OFFSET_BEYOND_END')) throw error;
   }
   return undefined;
+}
+
+/** Whoever has the name now must not see the messages of a deleted topic. */
+function isOfEarlierTopic(storage: StorageAdapter, { address, storedAt }: ReadMessage): boolean {
+  const topic = storage.topic(address.topic);
+  return topic !== undefined && (topic.id !== (address.topicId ?? topic.id) || isFromBeforeDeletion(topic, storedAt));
 }
 
 function toWaitingMessage(shard: number, { offset, dueAt, address, record, bytes }: ReadMessage): WaitingMessage {

@@ -7,6 +7,8 @@ export interface ReadMessage extends StoredMessage {
   /** The key of its record in `__later`. */
   readonly key: string;
   readonly bytes: number;
+  /** Wall time. */
+  readonly storedAt: number;
 }
 
 /**
@@ -20,8 +22,14 @@ export async function* messagesAt(
 ): AsyncGenerator<ReadMessage> {
   const ascending = [...offsets].sort((a, b) => a - b);
   for await (const records of recordsAt(shard, ascending, { ...options, gone: () => {} }))
-    for (const { offset, key, value } of records)
+    for (const { offset, key, value, timestamp: storedAt } of records)
       if (value !== null && isMessageKey(key))
         // copy, because a view would retain the whole read buffer
-        yield { ...decodeMessage(Buffer.from(value)), offset, key: bufferOf(key).toString(), bytes: value.length };
+        yield {
+          ...decodeMessage(Buffer.from(value)),
+          offset,
+          key: bufferOf(key).toString(),
+          bytes: value.length,
+          storedAt,
+        };
 }

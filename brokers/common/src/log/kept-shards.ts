@@ -1,5 +1,5 @@
 /** A deleted topic that is kept for an undo still has its shards, and readers keep their positions in them. */
-import type { Shard, StorageAdapter } from '@robustmq/core';
+import type { Shard, StorageAdapter, Topic } from '@robustmq/core';
 import { peekAtOwner } from '@robustmq/core/internal/cluster';
 import { sealedEnd } from '@robustmq/core/internal/shard';
 
@@ -11,6 +11,14 @@ export function findShard(
 ): Shard | undefined {
   const topic = storage.topicById(topicId) ?? storage.keptTopic(topicId);
   return topic !== undefined && index < topic.shards ? storage.shard(topic, index) : undefined;
+}
+
+/**
+ * Whether something that a broker stored for the topic at this wall time is from before a deletion, after which a
+ * client has created the topic again. It is hidden until an undo, since the name may have other users now.
+ */
+export function isFromBeforeDeletion(topic: Topic | undefined, storedAt: number): boolean {
+  return storedAt <= (topic?.undo?.recreated?.deletedAt ?? Number.NEGATIVE_INFINITY);
 }
 
 /** Whether the shard cannot be read until an undo or a client brings its topic back. */

@@ -15,6 +15,7 @@ import {
 import { Pace } from '@robustmq/core/internal/runtime';
 import { DURABLE_ANNOTATION, QUEUE_NAME_ANNOTATION, queueOfSeparateTopic } from '@robustmq/core/internal/settings';
 import { mirrorRefusal } from '@robustmq/core/internal/topics';
+import { isFromBeforeDeletion } from '../log/kept-shards.ts';
 import { recordsAt } from '../log/records-at.ts';
 import { RecordReader } from '../log/records-in.ts';
 import { retryUntil } from '../retry-until.ts';
@@ -29,7 +30,7 @@ import { deadLetterTopicOf, type History, historyOf, toDeadLetter, toRetry } fro
 import { checkDeadLetterAuthor } from './dead-letter-author.ts';
 import { deadLetterTargetOf } from './dead-letter-target.ts';
 import type { Retried } from './entries.ts';
-import { letterTopicOf, noteLetters } from './letter-topic.ts';
+import { letterTopicOf, noteLetters, sourceIdOfLetterTopic } from './letter-topic.ts';
 import type { OffsetRange } from './offset-ranges.ts';
 import { hasOtherReader } from './other-readers.ts';
 import { sourceOf } from './receive.ts';
@@ -112,11 +113,12 @@ export class DeadLetters {
 
   /** A shard's dead letters that were neither retried nor dropped, from an offset to its current end. */
   async *list(shard: Shard, from = 0): AsyncGenerator<DeadLetter> {
-    const { clock, logger } = this.#options;
+    const { storage, clock, logger } = this.#options;
     const isHandled = await this.handledIn(shard);
+    const source = storage.topicById(sourceIdOfLetterTopic(shard.topic) ?? '');
     const { logStart, lastStable } = await shard.offsets();
     const pace = new Pace(clock);
-    const key = `${shard.topic.id}/${shard.index}`;
+    const key = `${shard.topic.id}/${shard.index}/${source?.undo?.turn ?? 0}`;
     const [start, end] = this.#nonePending.get(key) ?? [0, 0];
     const first = Math.max(logStart, start <= logStart && end <= lastStable ? end : 0);
     let isBeforePending = from <= first;
@@ -125,7 +127,7 @@ export class DeadLetters {
       const reader = new RecordReader(read, at, { logger });
       for (const record of await reader.take(pace)) {
         const history = record.offset >= lastStable || isHandled(record.offset) ? undefined : historyOf(record);
-        if (history === undefined) continue;
+        if (history === undefined || isFromBeforeDeletion(source, record.timestamp)) continue;
         if (isBeforePending) this.#remember(key, [logStart, record.offset]);
         isBeforePending = false;
         yield { shard, record, history };

@@ -1,6 +1,8 @@
 /** The topics that have dead letters. */
+
 import type { InternalTopic, Shard, StorageAdapter, Topic } from '@robustmq/core';
 import { heldTopicOf } from '@robustmq/core/internal/broker';
+import { servicesOf } from '@robustmq/core/internal/storage';
 import { BRIDGE_DEAD_LETTER_PREFIX } from '../topics/name-claims.ts';
 import { deadLetterTopicOf } from './dead-letter.ts';
 
@@ -78,8 +80,14 @@ export async function cleanUpLetterTopics(
   for (const topic of [...storage.topics()]) {
     const sourceId = sourceIdOfLetterTopic(topic);
     if (sourceId === undefined || !(await isMine(topic))) continue;
-    if (storage.topicById(sourceId) !== undefined)
-      for (const shard of storage.shards(topic)) await shard.trim(await firstNeeded(shard));
-    else if (await storage.isDeleted(sourceId)) await storage.deleteTopic(topic.name);
+    const source = storage.topicById(sourceId);
+    if (source === undefined) {
+      if (await storage.isDeleted(sourceId)) await storage.deleteTopic(topic.name);
+    } else if (source.undo === undefined || !(await servicesOf(storage).keptTopics.keepsEarlier(source)))
+      for (const shard of storage.shards(topic)) {
+        const before = await firstNeeded(shard);
+        // a re-creation has hidden letters that an undo needs
+        if (storage.topicById(sourceId)?.undo?.turn === source.undo?.turn) await shard.trim(before);
+      }
   }
 }

@@ -1,5 +1,5 @@
 import { readdir } from 'node:fs/promises';
-import { firstRecords, Queues } from '@robustmq/broker-common/internal/queue';
+import { firstRecords, letterTopicOf, Queues } from '@robustmq/broker-common/internal/queue';
 import { silentLogger, systemClock } from '@robustmq/core';
 import { rowsOf } from '@robustmq/core/internal/meta';
 import { getTopicHold } from '@robustmq/core/internal/settings';
@@ -219,6 +219,47 @@ describe('dead letters', () => {
     expect(await it.workOff('workers', 'jobs')).toEqual(['retried']);
   });
 
+  test('and delayed messages are hidden in a topic that a client has created again, until the undo', async () => {
+    const it = await open();
+    await withLetters(it, '', 'jobs:dead');
+    await it.run('later add jobs delayed --delay 1h');
+    await it.deleteAndRecreate('jobs');
+    await Queues.of(it.node.storage).cleanUp();
+    expect([await it.dead('jobs:dead'), (await it.run('later ls')).includes('jobs')]).toEqual([[], false]);
+    await it.run('topic restore jobs');
+    expect([valuesOf(await it.dead('jobs:dead')), await it.run('later ls')]).toEqual([
+      ['pending'],
+      expect.stringContaining('jobs'),
+    ]);
+  });
+
+  test.each([
+    ['arrive after the undo', 0, ['late']],
+    ['are deleted once there is no undo', 9 * DAY, []],
+  ])('and delayed messages from before a re-creation %s', async (_, leapMs, arrived) => {
+    const clock = leapingClock();
+    const it = await open(SCHEDULED, clock);
+    await it.run('topic create jobs');
+    await it.publish('jobs', 'rejected');
+    await it.workOff('workers', 'jobs', 'reject');
+    await it.untilDead('jobs:dead', 1);
+    await it.run('later add jobs late --delay 10m');
+    await it.deleteAndRecreate('jobs');
+    await it.run('later add jobs marker --delay 11m');
+    const values = async () => (await recordsOf(it.node, 'jobs')).map((record) => record.split(' ')[1]);
+    clock.leap(12 * 60_000);
+    await expect.poll(values, POLL).toEqual(['marker']);
+    if (leapMs === 0) await it.run('topic restore jobs');
+    const [letters] = it.node.storage.shards(it.node.storage.topic(letterTopicOf(it.node.storage.topic('jobs'))));
+    const state = async () => {
+      clock.leap(leapMs + 60_000);
+      await Queues.of(it.node.storage).cleanUp();
+      const { logStart } = await letters.offsets();
+      return [(await values()).filter((value) => value === 'late'), logStart > 0];
+    };
+    await expect.poll(state, POLL).toEqual([arrived, leapMs > 0]);
+  });
+
   test.each([
     [' --dead-letter-topic failed', 'failed'],
     ['', 'jobs:dead'],
@@ -298,6 +339,29 @@ describe('an AMQP queue', () => {
       await expect.poll(() => recordsOf(it.node, 'jobs'), POLL).toEqual([]);
     },
   );
+
+  test('that is declared again with priorities gets shards for them', async () => {
+    const it = await open();
+    const channel = await it.channel();
+    await channel.assertQueue('jobs');
+    await channel.deleteQueue('jobs');
+    await channel.assertQueue('jobs', { maxPriority: 3 });
+    expect(it.node.storage.topic('jobs')).toMatchObject({ shards: 4, undo: { turn: 1 } });
+  });
+
+  test('that takes the name of a deleted topic does not get the records that an undo brings back', async () => {
+    const it = await open();
+    await it.publish('jobs', 'history');
+    await it.node.storage.deleteTopic('jobs');
+    const channel = await it.channel();
+    await channel.assertQueue('jobs');
+    await send(channel, 'jobs', ['new']);
+    await it.run('topic restore jobs');
+    await send(channel, 'jobs', ['last']);
+    const worker = await amqpWorker(portOf(it.node, 'amqp'), 'jobs', () => true);
+    await expect.poll(() => worker.done.at(-1), POLL).toBe('last');
+    expect(worker.done).toEqual(['new', 'last']);
+  });
 
   test('takes up what DeleteRecords has removed, around a message that is unacked, and across restarts', async () => {
     const it = await open([...SCHEDULED, 'brokers.amqp.keepAcknowledgedMs=0']);
