@@ -72,6 +72,7 @@ export class RetainedMessages {
   /** Keys (name and source) of deleted retained messages. Their records have an empty payload. */
   readonly #deleted = new Set<string>();
   readonly #recreatedStarts: RecreatedStarts = new WeakMap();
+  readonly #sweptTurns = new Map<string, number | undefined>();
   readonly #sweeps: Loop;
   #isClosed = false;
 
@@ -261,7 +262,10 @@ export class RetainedMessages {
       storage,
       index: this.#index,
       deleted: this.#deleted,
-      sources: this.#copiedOffsets.keys(),
+      sources: [...this.#copiedOffsets.keys()],
+      recreated: new RecreatedTopics(storage, this.#recreatedStarts),
+      sweptTurns: this.#sweptTurns,
+      homeOf: (source) => this.#enrolled.retainedShardOf(source),
       copyTo: (source) => this.#enrolled.copyOf(source),
       settled: async () => {
         await this.#enrolled.waitUntilIndexed(() => true);

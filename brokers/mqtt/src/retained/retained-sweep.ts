@@ -1,8 +1,17 @@
 import { type KeyIndex, keyToName, type RecordIdentity } from '@robustmq/broker-common/internal/log';
 import { leavesMqttName } from '@robustmq/broker-common/internal/topics';
-import type { StorageAdapter } from '@robustmq/core';
+import type { StorageAdapter, Topic } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal/storage';
+import { isRecreated, type RecreatedTopics } from './recreated-topics.ts';
 import type { RemovedKey, RetainedCopy } from './retained-copy.ts';
-import { checkpointKey, messageKey, parseRetainedKey, parseSource, type SourceId } from './retained-records.ts';
+import {
+  checkpointKey,
+  messageKey,
+  parseRetainedKey,
+  parseSource,
+  retainedMessage,
+  type SourceId,
+} from './retained-records.ts';
 
 /** Names examined per batch of removals. */
 const NAMES_PER_BATCH = 512;
@@ -13,7 +22,11 @@ export interface SweepOptions {
   /** Keys of the records that mark a name as deleted. */
   readonly deleted: ReadonlySet<string>;
   /** Every source shard that has been copied from. */
-  readonly sources: Iterable<string>;
+  readonly sources: readonly string[];
+  readonly recreated: RecreatedTopics;
+  /** By source: the turn of the re-creation whose earlier messages have been removed. */
+  readonly sweptTurns: Map<string, number | undefined>;
+  homeOf(source: SourceId): number;
   copyTo(source: SourceId): RetainedCopy | undefined;
   /** Resolves when everything published so far is in the index, or to false if some of it is unreadable now. */
   settled(): Promise<boolean>;
@@ -33,6 +46,7 @@ export async function sweepRetained(options: SweepOptions): Promise<void> {
     await remove(options, locations);
   }
   await sweepTopics(options);
+  await sweepRecreated(options);
 }
 
 interface RecordLocation {
@@ -73,14 +87,39 @@ async function sweepTopics(options: SweepOptions): Promise<void> {
   const { storage, index, sources, copyTo } = options;
   const isGone = ({ topicId }: SourceId): boolean =>
     (storage.topicById(topicId) ?? storage.keptTopic(topicId)) === undefined;
-  const gone = new Set([...sources].filter((source) => isGone(parseSource(source))));
+  const gone = new Set(sources.filter((source) => isGone(parseSource(source))));
   if (gone.size === 0) return;
   for await (const indexKeys of index.namesOf((source) => gone.has(source)))
     await remove(options, locationsOf(index, indexKeys));
   for (const source of gone) {
     const id = parseSource(source);
     await copyTo(id)?.remove([{ key: checkpointKey(id) }]);
+    options.sweptTurns.delete(source);
   }
+}
+
+/** The same for the messages from before the deletion of a topic that a client has created again. */
+async function sweepRecreated(options: SweepOptions): Promise<void> {
+  const { storage, index, sources, recreated, sweptTurns, homeOf, copyTo } = options;
+  const due = new Map<string, Topic>();
+  for (const source of sources) {
+    const id = parseSource(source);
+    const topic = storage.topicById(id.topicId);
+    if (topic === undefined || !isRecreated(topic) || sweptTurns.get(source) === topic.undo?.turn) continue;
+    if (copyTo(id) !== undefined && !(await servicesOf(storage).keptTopics.keepsEarlier(topic))) due.set(source, topic);
+  }
+  if (due.size === 0) return;
+  for await (const indexKeys of index.namesOf((source) => due.has(source))) {
+    const hidden: RecordLocation[] = [];
+    for (const about of indexKeys) {
+      const record = await index.newestOf(about.name, (source) => source === about.source);
+      const [found, topic] = [record && retainedMessage(record, homeOf), due.get(about.source)];
+      if (record && found && topic && (await recreated.hides(found.message, topic)))
+        hidden.push({ about, offset: record.offset });
+    }
+    await remove(options, hidden);
+  }
+  for (const [source, { undo }] of due) sweptTurns.set(source, undo?.turn);
 }
 
 async function remove({ copyTo }: SweepOptions, locations: readonly RecordLocation[]): Promise<void> {

@@ -1,13 +1,14 @@
 /** After an undo, each reader continues where it was. */
 import { toHeaders } from '@robustmq/broker-common/internal/mqtt';
-import { encodeBatch } from '@robustmq/core';
+import { firstRecords } from '@robustmq/broker-common/internal/queue';
+import { encodeBatch, silentLogger, systemClock } from '@robustmq/core';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { bridgesSetting } from '../../../../test/support/bridge-site.ts';
 import { ClusterNodes } from '../../../../test/support/cluster-nodes.ts';
 import { CODES, RemotingWire } from '../../../../test/support/remoting-wire.ts';
 import { scriptedBroker } from '../../../../test/support/scripted-mqtt-broker.ts';
-import { leapingClock } from '../../support/leaping-clock.ts';
+import { DAY, leapingClock } from '../../support/leaping-clock.ts';
 import { command, inFolder, portOf, urlOf } from '../../support/node-fixture.ts';
 import { append, nextSnapshot, recordsOf, Site, shardOf } from './site.ts';
 
@@ -40,6 +41,17 @@ async function connect(node, clientId?, got = []) {
   client.on('message', (_, payload) => got.push(`${payload}`));
   await new Promise((resolve, reject) => client.once('connect', resolve).once('error', reject));
   return client;
+}
+
+/** The names in `orders/#` that `__retained` stores. */
+async function retainedKeys({ storage }) {
+  const names = new Set();
+  for (const shard of storage.shards(await storage.internalTopic('__retained'))) {
+    const options = { clock: systemClock, logger: silentLogger };
+    for (const { key, value } of await firstRecords(shard, (await shard.offsets()).logStart, 1000, options))
+      for (const name of /orders\/\w/.exec(`${Buffer.from(key)}`) ?? []) names[value ? 'add' : 'delete'](name);
+  }
+  return [...names].sort();
 }
 
 async function publish(node, name, payload, retain = false) {
@@ -460,6 +472,18 @@ test.each([
   await client.publishAsync('orders/1', 'during', { qos });
   await run(node, 'topic restore orders');
   expect((await recordsOf(node, 'orders')).map((record) => record.split(' ')[1])).toEqual(['old', 'during']);
+});
+
+test('the earlier retained messages of a re-created topic are deleted once there is no undo', async () => {
+  const clock = leapingClock();
+  const { node } = await started(['snapshots.keep=1d'], clock);
+  await publish(node, 'orders/a', 'old', true);
+  await expect.poll(() => retainedKeys(node), POLL).toEqual(['orders/a']);
+  await run(node, 'topic delete orders');
+  await publish(node, 'orders/b', 'new', true);
+  await expect.poll(() => retainedKeys(node), POLL).toEqual(['orders/a', 'orders/b']);
+  const later = () => Promise.resolve(clock.leap(DAY / 2)).then(() => retainedKeys(node));
+  await expect.poll(later, { timeout: 30_000, interval: 1000 }).toEqual(['orders/b']);
 });
 
 test('a delayed message that fell due while its topic was deleted arrives after the undo', async () => {
