@@ -2,6 +2,7 @@
 
 import { dueMove, scheduleOf } from '../archive/moves/tiering.ts';
 import { headCodec, isUnsealed, type SegmentRow, segmentCodec } from '../chain/chain.ts';
+import { lacksExpiry } from '../chain/stored/missing-expiry.ts';
 import { pagesOf } from '../meta/rows-of.ts';
 import { deletionTime } from '../runtime/deletion-clock.ts';
 import { maxCompactionStepMs } from '../settings/tiers.ts';
@@ -57,7 +58,7 @@ async function* unopenedWithTrimmedRecords(
       const topic = table.byId(topicId)?.topic;
       const isOutdated = topic !== undefined && isBehind(head, topic);
       if (isOutdated) keepMs ??= await environment.keepTime.refresh();
-      const mustFollow = isOutdated && (keepMs !== 0 || topic.undo !== undefined || head.expiry === undefined);
+      const mustFollow = isOutdated && (keepMs !== 0 || topic.undo !== undefined || lacksExpiry(head));
       const mayUndo = head.removals !== undefined || mustFollow;
       if (mayFreeSpace || mayUndo || dueAt <= environment.clock.wall()) yield { topicId, shard };
       else options.dueAt(topicId, dueAt);

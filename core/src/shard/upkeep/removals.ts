@@ -1,7 +1,8 @@
 /** Records the removals that can be undone (`chain/removals.ts`), undoes them, and gives them up. */
 import { isDeepStrictEqual } from 'node:util';
-import { type HeadRow, NEW_HEAD } from '../../chain/chain.ts';
+import type { HeadRow } from '../../chain/chain.ts';
 import { expiresSooner, expiryOf, keptFrom, limitsOf, type Removal, withRemoval } from '../../chain/removals.ts';
+import { lacksExpiry } from '../../chain/stored/missing-expiry.ts';
 import { deletionTime } from '../../runtime/deletion-clock.ts';
 import { isHeldByQueue } from '../../settings/hold.ts';
 import { isPurgedByStreams } from '../../settings/internal.ts';
@@ -28,10 +29,8 @@ export async function keepTrimmed(log: LogView, isRequested: boolean): Promise<(
 
 /** Whether the head lacks a deletion, an undo or a change of the retention that the topic's row has. */
 export function isBehind(head: HeadRow, topic: Topic): boolean {
-  // the head of an earlier release has none, and must get it before the retention is lowered
-  const isUsed = head.expiry !== undefined || head.nextSeq > NEW_HEAD.nextSeq;
-  const hasOtherExpiry = isUsed && !isDeepStrictEqual(head.expiry, expiryOf(topic.settings));
-  return (head.turn ?? 0) < (topic.undo?.turn ?? 0) || hasOtherExpiry;
+  const hasOtherExpiry = head.expiry !== undefined && !isDeepStrictEqual(head.expiry, expiryOf(topic.settings));
+  return (head.turn ?? 0) < (topic.undo?.turn ?? 0) || hasOtherExpiry || lacksExpiry(head);
 }
 
 /** Adds the lowered retention that a shard has yet to notice, because it is not open or its owner is down. */
