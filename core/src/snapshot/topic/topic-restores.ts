@@ -4,6 +4,7 @@
  */
 
 import { liveKey } from '../../chain/chain.ts';
+import { keptFrom } from '../../chain/removals.ts';
 import type { BlobStore } from '../../engine.ts';
 import { rowsOf } from '../../meta/rows-of.ts';
 import { sleep } from '../../runtime/async/sleep.ts';
@@ -51,6 +52,8 @@ export interface TopicRestoresOptions {
    * @param snapshot the last one that has the original. @returns notes
    */
   restoreState(original: SavedTopic, snapshot: FoundTopic | undefined, to: Topic, isDryRun: boolean): Promise<string[]>;
+  /** Names the readers that an undo cannot take back. @param ends by shard: where the restored records end */
+  passedReaders(topic: string, ends: ReadonlyMap<number, number>): Promise<string[]>;
 }
 
 /** Tries of an undo, while clients create the topic again or change it. */
@@ -82,7 +85,14 @@ export class TopicRestores {
       if (plan.kind !== 'undo') return await this.#startCopy(request, plan);
       try {
         const undone = await undoTopic(storage, plan.kept, isDryRun);
-        return { ...undone, notes: [...undone.notes, ...(await this.#undoState(plan.kept, isDryRun === true))] };
+        const ends = plan.kept.heads.flatMap((head, at) =>
+          keptFrom(head) < head.logStart ? [[at, head.logStart] as const] : [],
+        );
+        const more = [
+          this.#undoState(plan.kept, isDryRun === true),
+          this.#options.passedReaders(undone.name, new Map(ends)),
+        ];
+        return { ...undone, notes: [undone.notes, ...(await Promise.all(more))].flat() };
       } catch (error) {
         if (!isStorageError(error, 'META_GUARD_FAILED') || tries >= MAX_UNDO_TRIES) throw error;
       }

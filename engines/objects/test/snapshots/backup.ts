@@ -153,6 +153,7 @@ export class Backup {
       signal: new AbortController().signal,
       withStore: (run) => run(this.store(() => process.pass())),
       restoreState: async () => [],
+      passedReaders: async () => [],
     });
     this.#restores.set(id, restores);
     void restores.run();

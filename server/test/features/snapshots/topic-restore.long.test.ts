@@ -345,6 +345,18 @@ test('Kafka groups get their positions back, and their lag leaves out the gap', 
   expect(JSON.parse(await run(node, 'group describe billing --json'))).toMatchObject({ lag: { records: 2 } });
 });
 
+test('an undo names the Kafka groups that have moved past the restored records', async () => {
+  const { node } = await backedUp();
+  const kafka = await kafkaOf(node);
+  await kafka.commit('stopped', 'orders', 1);
+  await run(node, 'topic delete orders');
+  await run(node, 'pub orders new');
+  await kafka.commit('running', 'orders', 4);
+  expect(await run(node, 'topic restore orders')).toMatch(/past the restored records: running\..*group reset/s);
+  await run(node, 'topic delete orders');
+  expect(await run(node, 'topic restore orders')).not.toContain('Kafka group');
+});
+
 test('deleted schemas come back under their ids', async () => {
   const schema = JSON.stringify({ type: 'record', name: 'Order', fields: [{ name: 'id', type: 'long' }] });
   let id = 0;
