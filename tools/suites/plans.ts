@@ -124,7 +124,7 @@ export const ALL: readonly Step[] = [
     except: [HDFS_FILES],
   },
   { suite: 'packed', minutes: 80 },
-  { suite: 'year', minutes: 45 },
+  { suite: 'year', minutes: 60 },
   { suite: 'readers-year', minutes: 15 },
   { suite: 'installs', minutes: 40 },
   // A quick run is enough here, because `native` runs all conformance checks on the same engines and servers.

@@ -14,6 +14,8 @@ export interface Entry {
   ackedAt?: number;
   /** When the deletion was first seen, in monotonic ms. */
   deletedAt?: number;
+  /** Whether a trim has deleted it from a topic that snapshots copy. */
+  isTrimmedCopy?: boolean;
   /** When its newest copy in a store was first seen. */
   copiedAt?: number;
   /** When a recovery may have sealed its segment. */
@@ -27,6 +29,14 @@ export class ShardLedger {
   live: Entry[] = [];
   /** The highest offset to which the log was asked to be trimmed. */
   trimmedTo = 0;
+  /** How many records were sent, which no offset reaches unless there is a gap. */
+  sent = 0;
+  /** Until the undo of a mistake: the records that were live before it, and all later ones. */
+  undoable: Entry[] | undefined;
+  /** After an undo, the shard may keep its log start for as long as a fault lasts. */
+  awaitsUndo = false;
+  /** The last batch before the topic's deletion, if it was in flight. It may end up before or after the deletion. */
+  racing: Entry[] = [];
   /** The process that has an append in flight. There is only one at a time, so the order is known. */
   appendingOn;
   producer;
@@ -51,6 +61,12 @@ export class ShardLedger {
     this.live = this.live.filter(({ deletedAt }) => deletedAt === undefined);
     return deleted;
   }
+
+  /** Takes back the deletion of these records, which must include the live ones. */
+  revive(entries: readonly Entry[]): void {
+    for (const entry of entries) Object.assign(entry, { deletedAt: undefined, isTrimmedCopy: false });
+    this.live = [...entries];
+  }
 }
 
 export class Ledger {
@@ -65,6 +81,8 @@ export class Ledger {
     });
     this.entries.push(...entries);
     shard.live.push(...entries);
+    shard.undoable?.push(...entries);
+    shard.sent += entries.length;
     const records = entries.map((entry) => ({
       timestamp: Math.floor(clock.wall()),
       key: entry.key === undefined ? null : Buffer.from(entry.key),

@@ -3,11 +3,12 @@ import { SeededRandom } from '@robustmq/core/internal/testing';
 import { Backup } from '../snapshots/backup.ts';
 import { Checks, day } from './checks.ts';
 import { YearCluster } from './cluster.ts';
+import { Copies } from './copies.ts';
 import { Faults } from './faults.ts';
 import { Ledger } from './ledger.ts';
 import { DAY, HOUR } from './skipping-clock.ts';
 import { Undo } from './undo.ts';
-import { FOR_MISTAKES, STEP_MS, Workload } from './workload.ts';
+import { FOR_COPIES, STEP_MS, Workload } from './workload.ts';
 
 const WEEK = 7 * DAY;
 /** Before the weekly checks, faults end and then writes, so that the stores can catch up with Meta. */
@@ -25,17 +26,19 @@ export async function simulate(seed: number, weeks: number, trace = (_line: stri
   const workload = new Workload(cluster, ledger, say);
   const faults = new Faults(cluster, say);
   const backup = hasSnapshots ? new Backup(cluster) : undefined;
-  const checks = new Checks({ cluster, backup, ledger, workload, faults });
   await cluster.found(3);
+  const checks = new Checks({ cluster, backup, ledger, workload, faults, say });
   await workload.start();
-  const undo = backup && new Undo({ cluster, backup, faults, ledger, say });
-  if (undo) workload.beforeMistake = (...mistake) => undo.note(...mistake);
-  for (const plan of undo ? FOR_MISTAKES : []) await workload.create(plan);
+  const copies = backup && new Copies({ cluster, backup, faults, ledger, say });
+  const undo = backup && new Undo({ cluster, backup, faults, workload, checks, say });
+  if (copies) workload.beforeMistake = (...mistake) => copies.note(...mistake);
+  for (const plan of copies ? FOR_COPIES : []) await workload.create(plan);
   let archived = [];
   for (let now = STEP_MS; now <= weeks * WEEK; now += STEP_MS) {
     const checksAt = Math.ceil(now / WEEK) * WEEK;
     await faults.step(checksAt - NO_FAULTS_MS);
     if (now < checksAt - NO_WRITES_MS) {
+      await copies?.step();
       await undo?.step();
       await workload.operate();
       workload.write();
@@ -48,13 +51,15 @@ export async function simulate(seed: number, weeks: number, trace = (_line: stri
     await checks.weekly(archived);
     say(JSON.stringify(checks.weeks.at(-1)));
   }
+  undo?.checkCoverage(weeks);
   for (const { process } of cluster.running) process.kill();
   const acknowledged = ledger.entries.filter(({ offset }) => offset !== undefined).length / ledger.entries.length;
   const { violations, slowestErasureMs } = checks;
   return {
-    violations: [...violations.values(), ...(undo?.violations ?? [])],
+    violations: [...violations.values(), ...(copies?.violations ?? [])],
     weeks: checks.weeks,
     ...faults.counts,
+    ...copies?.counts,
     ...undo?.counts,
     acknowledged,
     slowestErasureMs,

@@ -33,7 +33,7 @@ const TOPICS = [
 ];
 const TRIMMED = ['busy', 'trickle', 'idle', 'idle-tiered', 'changing'];
 /** Only with snapshots, so that mistakes hit the remaining engines and tiers too. */
-export const FOR_MISTAKES = [
+export const FOR_COPIES = [
   { name: 'scratch-hot', everyMs: 4 * HOUR, livesMs: 5 * DAY, overrides: {} },
   { name: 'scratch-cold', everyMs: 8 * HOUR, livesMs: 5 * DAY, overrides: { engine: 'cold' } },
   {
@@ -43,12 +43,25 @@ export const FOR_MISTAKES = [
     overrides: { archive: { to: 'warm', within: MINUTE } },
   },
 ];
+/** Only with snapshots. Their mistakes are undone in place (undo.ts). */
+export const FOR_UNDO = [
+  { name: 'undo-hot', isIdempotent: true, overrides: { shards: 2 } },
+  { name: 'undo-warm', isIdempotent: true, overrides: { engine: 'warm' } },
+  { name: 'undo-forever', overrides: { engine: 'cold', retention: { ms: -1 } } },
+  { name: 'undo-tiered', overrides: TIERED },
+  { name: 'undo-rounds', overrides: { archive: { to: 'warm', within: MINUTE } } },
+  { name: 'undo-compacted', overrides: { ...TIERED, cleanup: 'compact' } },
+].map((plan) => ({ everyMs: 8 * HOUR, ...plan }));
 const TRIM_EVERY_MS = DAY;
 const RETENTIONS_MS = [DAY, 3 * DAY, 9 * DAY];
 const RETENTION_CHANGES_EVERY_MS = 4 * DAY;
 
 export function mayBeKept({ name, livesMs }): boolean {
-  return livesMs !== undefined || TRIMMED.includes(name);
+  return livesMs !== undefined || TRIMMED.includes(name) || FOR_UNDO.some((plan) => plan.name === name);
+}
+
+export function retentionOf({ cleanup, retention }): number {
+  return cleanup === 'compact' || retention.ms < 0 ? Number.POSITIVE_INFINITY : retention.ms;
 }
 
 export class Workload {
@@ -70,6 +83,11 @@ export class Workload {
     return [...this.topics.values()].flatMap(({ shards }) => shards);
   }
 
+  /** A node that is not about to crash. */
+  get adminNode() {
+    return this.#cluster.running.find(({ process }) => !Number.isFinite(process.callsLeft));
+  }
+
   async start(): Promise<void> {
     for (const plan of TOPICS) await this.create(plan);
   }
@@ -83,6 +101,39 @@ export class Workload {
     this.topics.set(plan.name, topic);
   }
 
+  async delete(topic, options = {}): Promise<void> {
+    await this.#admin((storage) => storage.deleteTopic(topic.name, options));
+    this.topics.delete(topic.name);
+    for (const shard of topic.shards) {
+      const deleted = shard.delete(() => true, this.#cluster.clock.monotonic());
+      const last = deleted.filter(({ sentAt }) => sentAt === deleted.at(-1).sentAt);
+      shard.racing = last.filter(({ offset }) => offset === undefined);
+    }
+  }
+
+  /** Creates a deleted topic again as a producer does, with the default settings. */
+  async continue(topic): Promise<void> {
+    const { settings } = await this.#admin((storage) => storage.createTopic(topic.name, { continues: true }));
+    this.#change(topic, { settings, overrides: {}, undone: undefined });
+    for (const shard of topic.shards) shard.revive(shard.racing);
+  }
+
+  async alter(topic, changes): Promise<void> {
+    const { settings } = await this.#admin((storage) => storage.alterTopic(topic.name, changes));
+    this.#change(topic, { settings });
+  }
+
+  /** @param settings those from before the mistake. @param since when it was made */
+  expectUndone(topic, settings, since: number): void {
+    const at = this.#cluster.clock.monotonic();
+    this.#change(topic, { settings, overrides: topic.plan.overrides, undone: { at, afterMs: at - since } });
+    topic.formerRetentionMs = undefined;
+    for (const shard of topic.shards) {
+      shard.revive(shard.undoable);
+      Object.assign(shard, { undoable: undefined, awaitsUndo: true, trimmedTo: 0, racing: [] });
+    }
+  }
+
   /** Starts the appends of one step. */
   write(): void {
     for (const shard of this.shards) if (this.#isTimeFor(shard.topic.everyMs)) this.append(shard);
@@ -91,18 +142,18 @@ export class Workload {
   /** Runs the deletions and changes of one step. */
   async operate(): Promise<void> {
     for (const topic of [...this.topics.values()]) if (this.#isTimeFor(topic.livesMs)) await this.#recreate(topic);
-    if (this.#isTimeFor(TRIM_EVERY_MS)) await this.#trim(this.#pick(this.topics.get(this.#pick(TRIMMED)).shards));
+    if (this.#isTimeFor(TRIM_EVERY_MS)) await this.#trim(this.pick(this.topics.get(this.pick(TRIMMED)).shards));
     if (this.#isTimeFor(RETENTION_CHANGES_EVERY_MS)) await this.#changeRetention(this.topics.get('changing'));
   }
 
   append(ledger: ShardLedger): void {
     const { clock, random } = this.#cluster;
-    const { name, records = 4, recordBytes = RECORD_BYTES, isIdempotent, settings } = ledger.topic;
+    const { name, records = 4, recordBytes = RECORD_BYTES, isIdempotent, plan } = ledger.topic;
     const owner = this.#cluster.shard(name, ledger.index);
     if (owner === undefined || ledger.appendingOn?.isDead === false) return;
     // a new producer each time, as after a client's restart
     if (isIdempotent) ledger.producer = { id: this.#ledger.entries.length, epoch: 0, sequence: 0 };
-    const key = () => (settings.cleanup === 'compact' ? `k${Math.floor(random.next() * KEYS)}` : undefined);
+    const key = () => (plan.overrides.cleanup === 'compact' ? `k${Math.floor(random.next() * KEYS)}` : undefined);
     const { entries, batch } = this.#ledger.batch(ledger, Array.from({ length: records }, key), recordBytes, clock);
     ledger.appendingOn = owner.process;
     const acknowledge = ({ base }) => {
@@ -117,17 +168,20 @@ export class Workload {
       });
   }
 
+  pick(items) {
+    return items[Math.floor(this.#cluster.random.next() * items.length)];
+  }
+
   async #recreate(topic): Promise<void> {
     this.#say(`${topic.name} is deleted`);
     await this.beforeMistake(topic, 'deletion', () => true);
-    await this.#admin((storage) => storage.deleteTopic(topic.name));
-    for (const shard of topic.shards) shard.delete(() => true, this.#cluster.clock.monotonic());
+    await this.delete(topic);
     await this.create(topic.plan);
   }
 
   /** Like DeleteRecords, usually in the middle of a batch. */
   async #trim(ledger: ShardLedger): Promise<void> {
-    const before = this.#pick(ledger.live)?.offset;
+    const before = this.pick(ledger.live)?.offset;
     const owner = this.#cluster.shard(ledger.topic.name, ledger.index);
     if (before === undefined || owner === undefined) return;
     this.#say(`${ledger.name} is trimmed to ${before}`);
@@ -138,26 +192,25 @@ export class Workload {
   }
 
   async #changeRetention(topic): Promise<void> {
-    const retention = { ms: this.#pick(RETENTIONS_MS) };
+    const retention = { ms: this.pick(RETENTIONS_MS) };
     this.#say(`${topic.name} keeps ${retention.ms / DAY} days`);
     const isLower = retention.ms < topic.settings.retention.ms;
     await this.beforeMistake(topic, 'lower retention', () => isLower);
-    topic.formerRetentionMs = topic.settings.retention.ms;
-    topic.settings = (await this.#admin((storage) => storage.alterTopic(topic.name, { retention }))).settings;
-    topic.changedAt = this.#cluster.clock.monotonic();
+    await this.alter(topic, { retention });
   }
 
-  /** Asks a node that is not about to crash. */
+  #change(topic, changes): void {
+    const changedAt = this.#cluster.clock.monotonic();
+    const formerRetentionMs = retentionOf(topic.settings);
+    if (formerRetentionMs === Number.POSITIVE_INFINITY) topic.unlimitedUntil = changedAt;
+    this.topics.set(topic.name, Object.assign(topic, changes, { changedAt, formerRetentionMs }));
+  }
+
   #admin(ask) {
-    const { storage } = this.#cluster.running.find(({ process }) => !Number.isFinite(process.callsLeft));
-    return this.#cluster.clock.run(ask(storage));
+    return this.#cluster.clock.run(ask(this.adminNode.storage));
   }
 
   #isTimeFor(everyMs = Number.POSITIVE_INFINITY): boolean {
     return this.#cluster.random.next() * everyMs < STEP_MS;
-  }
-
-  #pick(items) {
-    return items[Math.floor(this.#cluster.random.next() * items.length)];
   }
 }
