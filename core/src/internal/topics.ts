@@ -6,6 +6,7 @@ export { storedBatchWarnings } from '../topics/batch-limits.ts';
 export { droppedSegments } from '../topics/dropped-segments.ts';
 export { DROPPED_SEGMENTS, usersOfInstance } from '../topics/instance-users.ts';
 export { KeptSegments } from '../topics/kept-segments.ts';
+export { emptiedAt } from '../topics/kept-topics.ts';
 export { mirrorRefusal } from '../topics/mirrored/refusal.ts';
 export { followsLogStart } from '../topics/mirrored/settings.ts';
 export { skipProducerIds } from '../topics/producer-ids.ts';

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import type { GapOutcomes } from '../batch/transactions/aborted.ts';
 import type { MirrorRow, Promoted } from '../broker/mirrored.ts';
-import type { Procedure } from '../chain/chain.ts';
+import type { HeadRow, Procedure } from '../chain/chain.ts';
 import { FIRST_FORMAT, refuseHigherFormat } from '../membership/format.ts';
 import { RobustError, StorageError } from '../runtime/errors.ts';
 import type { Lowered } from '../settings/deletes-more.ts';
@@ -104,6 +104,8 @@ export interface SavedShard {
   readonly epoch: number;
   /** See `HeadRow.peak`. */
   readonly peak?: number | undefined;
+  /** See `HeadRow.trims`. */
+  readonly trims?: HeadRow['trims'];
   /** The first offset of the oldest open transaction, if any. */
   readonly openFrom?: number | undefined;
   /** The shard could not be read, and is saved as of this wall time; 0: not at all. */

@@ -118,6 +118,7 @@ export async function restoreShard(plan: PlannedShard, options: RestoreShardOpti
   const epoch = parts.reduce((highest, part) => Math.max(highest, part.epoch), Math.max(bounds.epoch, listed.epoch));
   const head = {
     expiry: expiryOf(topic.settings),
+    trims: bounds.trims,
     epoch: epoch + skips.epochs,
     owner: 0,
     logStart,

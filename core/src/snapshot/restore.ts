@@ -201,12 +201,13 @@ interface RestoreContext extends RestoreSnapshotOptions, RestoreAttempt {
 
 async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<TopicRestored> {
   const { folder, manifest, archives, meta, engines, policy, clock, random, tries } = parts;
-  const { name, id, shards, promoted } = saved;
+  const { name, id, shards, promoted, lowered } = saved;
   const mirror = saved.mirror && restoredMirror(saved.mirror);
   const row = {
     id,
     name,
     shards: shards.length,
+    lowered,
     overrides: restoredOverrides(saved, policy, engines),
     mirror,
     promoted,

@@ -145,7 +145,7 @@ export class ShardCopier {
   async #save(job: Job, found: ShardEnd, signal: AbortSignal): Promise<void> {
     const { topic, index, key, copy } = job;
     const { storage, blobs, scheduled, progress } = this.#options;
-    const { logStart, end, epoch, peak, openFrom } = found;
+    const { logStart, end, epoch, peak, openFrom, trims } = found;
     const unchanged = (): Extent[] =>
       copy.segments.map((one) => ({ ...one, state: 'SEALED', bytes: one.chunks.length }));
     const put = (bytes: Uint8Array): Promise<BlobRef> =>
@@ -161,11 +161,15 @@ export class ShardCopier {
       if (isCompacted(topic) || reached < Math.max(copy.bounds.end, logStart + 1))
         copy.unused = [...segments, ...(copy.unused ?? copy.segments).filter(({ base }) => base >= reached)];
       else
-        Object.assign(copy, { segments, bounds: { logStart, end: reached, epoch, peak, openFrom }, unused: undefined });
+        Object.assign(copy, {
+          segments,
+          bounds: { logStart, end: reached, epoch, peak, openFrom, trims },
+          unused: undefined,
+        });
     };
     const saved = await saveShard(
       storage.shard(topic, index),
-      { logStart, end, epoch, peak, openFrom },
+      { logStart, end, epoch, peak, openFrom, trims },
       {
         blobs: { put, hasAll: (chunks) => blobs.hasAll(chunks) },
         earlier: copy.unused ?? copy.segments,

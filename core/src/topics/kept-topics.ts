@@ -16,6 +16,14 @@ import { mergeOverrides } from '../settings/settings.ts';
 import type { TopicOverrides, UndoState } from '../topic.ts';
 import { type TopicRow, topicOf } from './table.ts';
 
+/** Unlike `undo`, it outlasts a restore from a snapshot, and the undo of a later removal. */
+const EMPTIED_ANNOTATION = 'robust.emptied-at';
+
+/** The wall time of the latest deletion after which a client has created the topic again, unless that was undone. */
+export function emptiedAt({ annotations }: Pick<TopicOverrides, 'annotations'> = {}): number {
+  return Number(annotations?.[EMPTIED_ANNOTATION] ?? Number.NEGATIVE_INFINITY);
+}
+
 export function deletedRow(row: TopicRow, deletedAt: number): TopicRow {
   return { ...row, undo: { turn: 0, ...row.undo, deletedAt } };
 }
@@ -27,7 +35,8 @@ export function deletedRow(row: TopicRow, deletedAt: number): TopicRow {
 export function recreatedRow(deleted: TopicRow, wanted: TopicOverrides, isKept: (at: number) => boolean): TopicRow {
   const { id, name, shards, lowered, undo: { turn = 0, deletedAt = 0, recreated: earlier } = {} } = deleted;
   const { annotations: { [RETENTION_ORIGIN_ANNOTATION]: origin, ...own } = {}, ...settings } = deleted.overrides;
-  const kept = mergeOverrides(settings, origin ? { annotations: { [RETENTION_ORIGIN_ANNOTATION]: origin } } : {});
+  const marks = { [EMPTIED_ANNOTATION]: `${deletedAt}`, ...(origin && { [RETENTION_ORIGIN_ANNOTATION]: origin }) };
+  const kept = { ...settings, annotations: marks };
   const { shards: _, ...changes } = wanted;
   // those of its first users, and not what the first re-creation has left
   const annotations = earlier && isKept(earlier.deletedAt) ? earlier.annotations : own;
@@ -74,7 +83,7 @@ export function undoneRow(
  * before. An annotation whose value is a queue's id says so.
  */
 function beforeDeletion(earlier: TopicOverrides['annotations'] = {}, { overrides }: TopicRow): TopicOverrides {
-  const { annotations = {} } = overrides;
+  const { annotations: { [EMPTIED_ANNOTATION]: _, ...annotations } = {} } = overrides;
   const added = Object.fromEntries(Object.entries(annotations).filter(([key]) => !(key in NO_MQTT_NAME)));
   const [queue, earlierQueue] = [added, earlier].map(
     (stored) => getTopicHold({ annotations: stored as Record<string, string> })?.id, // stored, so no null

@@ -10,7 +10,7 @@ import { withPendingRemoval } from '../shard/upkeep/removals.ts';
 import type { Topic } from '../topic.ts';
 import { giveUpDeleted, instancesOf } from './deletion.ts';
 import type { KeptSegments } from './kept-segments.ts';
-import { undoneRow } from './kept-topics.ts';
+import { emptiedAt, undoneRow } from './kept-topics.ts';
 import { originalOf } from './restored-start.ts';
 import { deletingKey, TOPICS, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
 
@@ -100,12 +100,12 @@ export class Undo {
     return found.sort((a, b) => (b.deletedAt ?? b.at) - (a.deletedAt ?? a.at));
   }
 
-  /** The wall time of the topic's latest trim, purge or change that deletes more, unless that has been undone. */
+  /** The wall time of the topic's latest trim, purge, re-creation or change that deletes more, unless that has been undone. */
   async lastRemovalAt(name: string): Promise<number | undefined> {
     const row = this.#table.get(name)?.row;
     if (row === undefined) return undefined;
     const heads = await headsOf(this.#environment.meta, row.id);
-    const lowered = Math.max(0, ...Object.values(row.lowered ?? {}));
+    const lowered = Math.max(0, emptiedAt(row.overrides), ...Object.values(row.lowered ?? {}));
     return heads.values().reduce((at, { trims }) => Math.max(at, trims?.last ?? 0), lowered) || undefined;
   }
 

@@ -2,6 +2,7 @@
 import type { Shard, StorageAdapter, Topic } from '@robustmq/core';
 import { peekAtOwner } from '@robustmq/core/internal/cluster';
 import { sealedEnd } from '@robustmq/core/internal/shard';
+import { emptiedAt } from '@robustmq/core/internal/topics';
 
 /** Finds the shards of kept topics too. `undefined` if the topic is gone for good. */
 export function findShard(
@@ -18,7 +19,7 @@ export function findShard(
  * client has created the topic again. It is hidden until an undo, since the name may have other users now.
  */
 export function isFromBeforeDeletion(topic: Topic | undefined, storedAt: number): boolean {
-  return storedAt <= (topic?.undo?.recreated?.deletedAt ?? Number.NEGATIVE_INFINITY);
+  return storedAt <= emptiedAt(topic);
 }
 
 /** Whether the shard cannot be read until an undo or a client brings its topic back. */

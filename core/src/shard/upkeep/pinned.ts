@@ -107,8 +107,9 @@ export function rowsPastRetention(
 export function expiredRows(log: LogView, wall: number): SegmentRow[] {
   const [retention, undone] = [log.origin.retention(log.topic), log.topic.undo?.undone];
   // nobody could read the records while they were removed, so their readers get that time again
-  const isPaused = undone !== undefined && wall < undone.at + Math.min(undone.afterMs, retention.ms);
-  const past = rowsPastRetention(log, isPaused ? { ...retention, ms: -1 } : retention, wall);
+  const { ms, bytes } = retention;
+  const isPaused = undone !== undefined && wall < undone.at + Math.min(undone.afterMs, ms < 0 ? Infinity : ms);
+  const past = rowsPastRetention(log, isPaused ? { ms: -1, bytes: bytes < 0 ? bytes : 2 * bytes } : retention, wall);
   const deletedTo = log.deletedAtSource?.topic === log.topic ? log.deletedAtSource.end : 0;
   const rows = deletedTo > (past.at(-1)?.end ?? 0) ? log.rows.filter(({ end }) => end <= deletedTo) : past;
   const pins = rows.length > 0 ? pinsOn(log, 'expire') : [];

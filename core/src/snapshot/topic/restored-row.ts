@@ -12,7 +12,8 @@ import type { SavedTopic } from '../format.ts';
 import { restoredOverrides } from '../restored-settings.ts';
 
 /** These describe the topic's records or settings. The others belong to readers, which are not restored. */
-const KEPT_ANNOTATIONS = /^(kafka\.|robust\.(large-messages|retention-origin|usedSchemas)$|queue\.dead-letter-author$)/;
+const KEPT_ANNOTATIONS =
+  /^(kafka\.|robust\.(emptied-at|large-messages|retention-origin|usedSchemas)$|queue\.dead-letter-author$)/;
 
 /** The topic gets no table, because the table of the original may still exist. */
 export function restoredRow(

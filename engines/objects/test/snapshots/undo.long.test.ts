@@ -1,5 +1,6 @@
 /** `topic restore` without options, in a simulated cluster with scheduled snapshots. */
 import { encodeBatch } from '@robustmq/core';
+import { emptiedAt } from '@robustmq/core/internal/topics';
 import { expect, test, vi } from 'vitest';
 import { headCodec } from '../../../../core/src/chain/chain.ts';
 import { POLICY } from '../year/cluster.ts';
@@ -301,6 +302,33 @@ test('records that grew too old while their topic was deleted get their retentio
   expect(await keysOf(world, 'orders')).toEqual(KEYS);
   await world.wait(6 * HOUR);
   expect(await keysOf(world, 'orders')).toEqual([]);
+});
+
+test('a size limit leaves room for the restored records, for as long as they were gone', async () => {
+  const world = await backedUp({ ...KINDS.journal, retention: { ms: -1, bytes: 6000 } });
+  await world.commit('deletion');
+  await recreate(world);
+  for (const key of ['a', 'b', 'c']) await world.write('orders', key, 2000);
+  await world.wait(DAY);
+  await world.backup.restoreTopic('orders');
+  await world.wait(20 * HOUR);
+  expect(await keysOf(world, 'orders')).toEqual([...KEYS, 'a', 'b', 'c']);
+  await world.wait(6 * HOUR);
+  expect(await keysOf(world, 'orders')).toEqual(['a', 'b', 'c']);
+});
+
+test('a re-created topic remembers its deletion beyond a restore and the undo of a later trim', async () => {
+  const world = await backedUp({});
+  await world.commit('deletion');
+  const { deletedAt } = (await recreate(world)).undo.recreated;
+  await world.pass(3 * MINUTE);
+  const { cluster } = await world.backup.restored();
+  expect(emptiedAt(cluster.running[0].storage.topic('orders'))).toBe(deletedAt);
+  await world.wait(9 * DAY);
+  await world.write('orders', 'trimmed');
+  await world.clock.run(world.cluster.shard('orders', 0).shard.trim(KEYS.length + 1));
+  await world.backup.restoreTopic('orders');
+  expect([await keysOf(world, 'orders'), emptiedAt(world.storage().topic('orders'))]).toEqual([['trimmed'], deletedAt]);
 });
 
 test('an undo does not lower a retention that was raised since', async () => {

@@ -357,6 +357,26 @@ test('an undo names the Kafka groups that have moved past the restored records',
   expect(await run(node, 'topic restore orders')).not.toContain('Kafka group');
 });
 
+test('after a disaster, a copy still goes back before a trim, a lowered retention or a re-creation', async () => {
+  const names = ['trimmed', 'lowered', 'again'];
+  const { site, node } = await backedUp(SETS, '', async (node) => {
+    for (const name of names) await run(node, `pub ${name} old`);
+  });
+  await node.storage.shard(node.storage.topic('trimmed'), 0).trim(1);
+  await run(node, 'topic alter lowered --retention 30ms --yes');
+  await expect.poll(() => recordsOf(node, 'lowered'), POLL).toEqual([]);
+  await run(node, 'topic delete again');
+  await run(node, 'pub again new');
+  await nextSnapshot(node);
+  await node.stop();
+  expect(await site.run('restore', '--latest', '--old-cluster-is-gone', '--data', 'new')).toMatchObject({ code: 0 });
+  const restored = await site.start('new');
+  for (const name of names) {
+    await run(restored, `topic restore ${name} --as ${name}-copy`);
+    expect([name, await recordsOf(restored, `${name}-copy`)]).toEqual([name, ['0 old']]);
+  }
+});
+
 test('deleted schemas come back under their ids', async () => {
   const schema = JSON.stringify({ type: 'record', name: 'Order', fields: [{ name: 'id', type: 'long' }] });
   let id = 0;
