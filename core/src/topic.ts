@@ -41,8 +41,13 @@ export interface UndoState {
   readonly deletedAt?: number;
   /** Set if the latest turn is an undo: its wall time, and for how long its records had been removed. */
   readonly undone?: { readonly at: number; readonly afterMs: number };
-  /** Set if the latest turn is a re-creation by a client, with the annotations from before the deletion. */
-  readonly recreated?: { readonly deletedAt: number; readonly annotations?: TopicOverrides['annotations'] };
+  /** Set if the latest turn is a re-creation by a client, with what an undo puts back. */
+  readonly recreated?: {
+    readonly deletedAt: number;
+    readonly annotations?: TopicOverrides['annotations'];
+    /** By the path of a setting. */
+    readonly limits: Readonly<Record<string, number>>;
+  };
 }
 
 /** A topic's name with each `.` replaced by `_`, as in Kafka's metric names. */

@@ -216,7 +216,7 @@ export function overridesOf(values: ReadonlyMap<string, unknown>): TopicOverride
   return overrides;
 }
 
-function setAt(overrides: Record<string, unknown>, path: string, value: unknown): void {
+export function setAt(overrides: Record<string, unknown>, path: string, value: unknown): void {
   const [section, key] = path.split('.') as [string, string | undefined]; // a path has one or two parts
   overrides[section] = key === undefined ? value : { ...(overrides[section] as object | undefined), [key]: value };
 }

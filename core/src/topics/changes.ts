@@ -190,7 +190,7 @@ export class TopicChanges {
   /** @returns undefined if the deleted topic's row has changed, or if it cannot continue and has lost its name */
   async #recreate(deleted: KnownTopic, wanted: TopicOverrides): Promise<Topic | undefined> {
     await this.#environment.keepTime.refresh();
-    const row = recreatedRow(deleted.row, wanted, (at) => this.#environment.keepTime.keeps(at));
+    const row = recreatedRow(deleted.row, wanted, this.#table.policy, (at) => this.#environment.keepTime.keeps(at));
     const topic = topicOf(row, this.#table.policy);
     const hasInstances = instancesOf(topic.settings).every((instance) => this.#environment.engines.has(instance));
     if (!hasInstances || !canUndo(this.#environment, topic)) return await this.releaseName(row.name);

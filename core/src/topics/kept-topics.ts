@@ -8,16 +8,18 @@
  */
 
 import { type Expiry, expiresSooner, expiryOf, widest } from '../chain/removals.ts';
+import { deletingChanges } from '../settings/deletes-more.ts';
 import { getTopicHold } from '../settings/hold.ts';
 import { NO_MQTT_NAME } from '../settings/mqtt-name.ts';
 import type { TopicPolicy } from '../settings/policy.ts';
 import { alteredOverrides, RETENTION_ORIGIN_ANNOTATION } from '../settings/retention-origin.ts';
-import { mergeOverrides } from '../settings/settings.ts';
-import type { TopicOverrides, UndoState } from '../topic.ts';
+import { mergeOverrides, setAt, valueAt } from '../settings/settings.ts';
+import type { Topic, TopicOverrides, UndoState } from '../topic.ts';
 import { type TopicRow, topicOf } from './table.ts';
 
 /** Unlike `undo`, it outlasts a restore from a snapshot, and the undo of a later removal. */
 const EMPTIED_ANNOTATION = 'robust.emptied-at';
+const LIMITS: readonly string[] = ['retention.ms', 'retention.bytes', 'messageTtlMs'];
 
 /** The wall time of the latest deletion after which a client has created the topic again, unless that was undone. */
 export function emptiedAt({ annotations }: Pick<TopicOverrides, 'annotations'> = {}): number {
@@ -30,18 +32,29 @@ export function deletedRow(row: TopicRow, deletedAt: number): TopicRow {
 
 /**
  * It keeps its shards and settings, so that its records stay where and as they are. Annotations belong to its users.
+ * It loses limits below those of a new topic, because operators lower them to empty a topic before they delete it.
  * @param wanted what its creator asks for. @param isKept whether a removal at this time can still be undone
  */
-export function recreatedRow(deleted: TopicRow, wanted: TopicOverrides, isKept: (at: number) => boolean): TopicRow {
-  const { id, name, shards, lowered, undo: { turn = 0, deletedAt = 0, recreated: earlier } = {} } = deleted;
+export function recreatedRow(
+  deleted: TopicRow,
+  { shards: _, ...wanted }: TopicOverrides,
+  policy: TopicPolicy,
+  isKept: (at: number) => boolean,
+): TopicRow {
+  const { id, name, shards, lowered, undo: { turn = 0, deletedAt = 0, recreated } = {} } = deleted;
   const { annotations: { [RETENTION_ORIGIN_ANNOTATION]: origin, ...own } = {}, ...settings } = deleted.overrides;
   const marks = { [EMPTIED_ANNOTATION]: `${deletedAt}`, ...(origin && { [RETENTION_ORIGIN_ANNOTATION]: origin }) };
-  const kept = { ...settings, annotations: marks };
-  const { shards: _, ...changes } = wanted;
-  // those of its first users, and not what the first re-creation has left
-  const annotations = earlier && isKept(earlier.deletedAt) ? earlier.annotations : own;
-  const undo = { turn: turn + 1, recreated: { deletedAt, annotations } };
-  return { id, name, shards, overrides: alteredOverrides(kept, changes), lowered, undo };
+  const kept = alteredOverrides({ ...settings, annotations: marks }, wanted);
+  const topicWith = (overrides: TopicOverrides): Topic => topicOf({ id, name, shards, overrides }, policy);
+  const lower = deletingChanges(topicWith(wanted), topicWith(kept))
+    .filter(({ setting, takes }) => LIMITS.includes(setting) && takes !== 'owed')
+    .map(({ setting }) => [setting, Number(valueAt(settings, setting))] as const);
+  // what its first users had, and not what the first re-creation has left
+  const earlier = recreated && isKept(recreated.deletedAt) ? recreated : { annotations: own, limits: {} };
+  const limits = { ...Object.fromEntries(lower), ...earlier.limits };
+  const overrides = alteredOverrides(kept, overridesOf(lower.map(([setting]) => [setting, null])));
+  const undo = { turn: turn + 1, recreated: { deletedAt, annotations: earlier.annotations, limits } };
+  return { id, name, shards, overrides, lowered, undo };
 }
 
 /**
@@ -56,7 +69,10 @@ export function undoneRow(
   isKept: (at: number) => boolean,
 ): TopicRow {
   const { turn = 0, recreated } = row.undo ?? {};
-  const own = recreated && isKept(recreated.deletedAt) ? beforeDeletion(recreated.annotations, row) : row.overrides;
+  const earlier = recreated && isKept(recreated.deletedAt) ? recreated : undefined;
+  const limits = Object.entries(topicOf(row, policy).settings.protected ? {} : (earlier?.limits ?? {}));
+  const unchanged = overridesOf(limits.filter(([setting]) => valueAt(row.overrides, setting) === undefined));
+  const own = earlier ? alteredOverrides(beforeDeletion(earlier.annotations, row), unchanged) : row.overrides;
   const expiryWith = (changes: TopicOverrides): Expiry =>
     expiryOf(topicOf({ ...row, overrides: mergeOverrides(own, changes) }, policy).settings);
   const wanted = expiries.reduce(widest, expiryWith({}));
@@ -76,6 +92,12 @@ export function undoneRow(
   const cleanup = wanted.cleanup === 'compact' ? overrideOf((one) => one.cleanup) : undefined;
   const retention = { ...(ms !== undefined && { ms }), ...(bytes !== undefined && { bytes }) };
   return { ...undone, overrides: alteredOverrides(own, { retention, ...(cleanup !== undefined && { cleanup }) }) };
+}
+
+function overridesOf(values: readonly (readonly [path: string, value: number | null])[]): TopicOverrides {
+  const overrides = {};
+  for (const [path, value] of values) setAt(overrides, path, value);
+  return overrides;
 }
 
 /**

@@ -52,6 +52,8 @@ export interface TopicRestoresOptions {
    * @param snapshot the last one that has the original. @returns notes
    */
   restoreState(original: SavedTopic, snapshot: FoundTopic | undefined, to: Topic, isDryRun: boolean): Promise<string[]>;
+  /** The bytes that still fit on an instance, as far as the node can tell. */
+  roomOn(instance: string): Promise<number>;
   /** Names the readers that an undo cannot take back. @param ends by shard: where the restored records end */
   passedReaders(topic: string, ends: ReadonlyMap<number, number>): Promise<string[]>;
 }
@@ -131,6 +133,7 @@ export class TopicRestores {
       const plans: ShardPlan[] = [];
       for (const shard of indexesOf(row)) plans.push((await findSources(this.#environment, source, shard)).plan);
       const report = reportOn(saved, row, plans, plan.kind === 'snapshot');
+      await this.#checkRoom(topicOf(row, storage.policy), report.bytes);
       const state = isDryRun ? await restoreState(saved, found, topicOf(row, storage.policy), true) : [];
       const counts = { copiedBytes: 0, node: mayRun ? nodeId : 0, tries: 0, failures: 0 };
       const notes = [...state, ...report.notes];
@@ -146,6 +149,19 @@ export class TopicRestores {
       });
     if (mayRun) void this.#run(job);
     return job.value;
+  }
+
+  async #checkRoom({ name, settings: { engine } }: Topic, bytes: number): Promise<void> {
+    const room = await this.#options.roomOn(engine);
+    if (bytes <= room) return;
+    throw new StorageError(
+      'DISK_FULL',
+      `the copy ${name} needs ${bytes} bytes, and ${engine} has room for ${Math.floor(room)}`,
+      {
+        hint: 'Add space, or erase another topic. A full disk would end the undo of all deleted topics',
+        retryable: false,
+      },
+    );
   }
 
   /** @throws SNAPSHOT_UNKNOWN */

@@ -24,6 +24,8 @@ export class Backup {
   /** Runs before each request, and may throw or wait. */
   before = (_method, _name): unknown => undefined;
 
+  /** What a copy of a topic finds on each disk. */
+  roomBytes = Infinity;
   /** Wraps each snapshot with its upkeep. */
   around = (run) => run();
 
@@ -154,6 +156,7 @@ export class Backup {
       withStore: (run) => run(this.store(() => process.pass())),
       restoreState: async () => [],
       passedReaders: async () => [],
+      roomOn: async () => this.roomBytes,
     });
     this.#restores.set(id, restores);
     void restores.run();

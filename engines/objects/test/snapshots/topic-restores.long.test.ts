@@ -206,6 +206,18 @@ test('a restore never overwrites, and prefers the deleted topic to the one that 
   expect([await keysOf(world, 'before'), await keysOf(world, 'orders')]).toEqual([KEYS, ['new']]);
 });
 
+test.each([
+  ['journal', { code: 'DISK_FULL' }],
+  ['bucket', { state: 'done' }],
+])('without room on the disk, the copy of a %s topic ends with %o', async (kind, outcome) => {
+  const world = await backedUp(KINDS[kind]);
+  await world.commit('deletion');
+  world.backup.roomBytes = 1000;
+  expect(await world.backup.restoreTopic('orders', { as: 'copy' }).catch((error) => error)).toMatchObject(outcome);
+  await world.backup.restoreTopic('orders');
+  expect(await keysOf(world, 'orders')).toEqual(KEYS);
+});
+
 test('a dry run says what a restore does, and changes nothing', async () => {
   const world = await backedUp(ON_BUCKET);
   await world.commit('deletion');

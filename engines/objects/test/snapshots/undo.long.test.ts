@@ -133,6 +133,16 @@ test('a topic that a client creates again keeps its settings and shards, and con
   expect([await keysOf(world, 'orders'), notes]).toEqual([[...KEYS, 'fourth', 'fifth'], []]);
 });
 
+test('a re-created topic has no lower limits than a new one, until the undo', async () => {
+  const limits = { retention: { ms: HOUR, bytes: 1e6 }, messageTtlMs: HOUR };
+  const world = await backedUp(limits);
+  await world.commit('deletion');
+  const { retention, messageTtlMs } = (await recreate(world)).settings;
+  expect([retention, messageTtlMs]).toEqual([{ ms: 7 * DAY, bytes: -1 }, undefined]);
+  await world.backup.restoreTopic('orders');
+  expect(world.storage().topic('orders').settings).toMatchObject(limits);
+});
+
 test('an undo leaves the settings that were changed since the deletion', async () => {
   const world = await backedUp({ retention: { ms: DAY } });
   await world.commit('deletion');

@@ -50,6 +50,7 @@ export const feature: NodeFeature = (app, context, parts) => {
       signal,
       withStore: (run) => snapshots.withStore(signal, run),
       restoreState: async (...what) => (await import('./restore-state.ts')).restoreState(context, ...what),
+      roomOn: async (instance) => (await import('./room.ts')).roomOn(context, instance),
       passedReaders: async (...what) => (await import('./passed-groups.ts')).passedGroups(context, ...what),
     });
   };
