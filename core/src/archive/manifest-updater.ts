@@ -27,7 +27,7 @@ import {
 import { digestOf, idsOf, ManifestContents, type ManifestSource, shardNamesOf } from './manifest-contents.ts';
 import { ManifestLedger } from './manifest-ledger.ts';
 import { type DurableManifest, isNewestLost, type ManifestRow } from './manifest-row.ts';
-import { UrgentChanges } from './urgent-changes.ts';
+import { arrivesWithRecords, UrgentChanges } from './urgent-changes.ts';
 
 export interface ManifestUpdaterOptions extends ManifestSource {
   /** At most one document of a full manifest is written per interval. */
@@ -175,9 +175,9 @@ export class ManifestUpdater {
       revision,
       wasListed || instancesOf(settings).includes(this.#options.instance),
     );
-    // a topic that returns after its deletion has segments already, and the watch of the chains may lag behind
-    const hasReturned = event.type === 'created' && event.topic.undo !== undefined;
-    if (hasReturned || (isUrgent && event.type === 'altered'))
+    // the watch of the chains may lag behind
+    const hasArrived = event.type === 'created' && arrivesWithRecords(event.topic);
+    if (hasArrived || (isUrgent && event.type === 'altered'))
       for (const shard of shardNamesOf(event.topic)) this.touch(shard);
     if (!isUrgent) return;
     this.#wakeWhenDue();
@@ -398,7 +398,7 @@ export class ManifestUpdater {
     // An urgent change does not wait for the engine's rewrites. After missed changes, a manifest of another node may
     // list a segment that looks new here.
     const mayDefer = (shard: string): boolean =>
-      touched !== 'all' && clock.monotonic() >= this.urgent.dueAt && !this.urgent.wasMirror(shard);
+      touched !== 'all' && clock.monotonic() >= this.urgent.dueAt && !this.urgent.needsListing(shard);
     await this.shards.read(names, mayDefer);
     return Math.max(reported, movesUpTo);
   }

@@ -4,6 +4,7 @@ import { Condition } from '../runtime/async/condition.ts';
 import type { Clock } from '../runtime/world.ts';
 import { getTopicHold } from '../settings/hold.ts';
 import type { Topic } from '../topic.ts';
+import { originalOf } from '../topics/restored-start.ts';
 import { Allowance } from './allowance.ts';
 
 /** Changes of topics that a restore must not miss, such as a deletion. They get a manifest ahead of the schedule. */
@@ -64,10 +65,10 @@ export class UrgentChanges {
     this.#isAltered = false;
   }
 
-  /** @param shard `<topic id>/<shard>` */
-  wasMirror(shard: string): boolean {
+  /** Whether the shard may have segments that no write-ahead object shows. @param shard `<topic id>/<shard>` */
+  needsListing(shard: string): boolean {
     const topic = this.#topics.get(shard.slice(0, shard.indexOf('/')));
-    return (topic?.mirror ?? topic?.promoted) !== undefined;
+    return topic !== undefined && ((topic.mirror ?? topic.promoted) !== undefined || arrivesWithRecords(topic));
   }
 
   /** Call when a manifest of any node has the changes up to this revision. */
@@ -90,10 +91,14 @@ export class UrgentChanges {
     const before = this.#topics.get(topic.id);
     if (type === 'deleted') return this.#topics.delete(topic.id) || usesStore;
     if (usesStore || before !== undefined) this.#topics.set(topic.id, topic);
-    // a deleted topic has returned
-    if (before === undefined) return usesStore && topic.undo !== undefined;
+    if (before === undefined) return usesStore && arrivesWithRecords(topic);
     return !isDeepStrictEqual(essentialsOf(before), essentialsOf(topic));
   }
+}
+
+/** For a topic that appears: whether it is a copy, or returns after its deletion. Only a manifest shows its segments. */
+export function arrivesWithRecords(topic: Topic): boolean {
+  return topic.undo !== undefined || originalOf(topic) !== undefined;
 }
 
 /** A mirror stores some records as sealed segments, which a restore finds only through a manifest. */

@@ -218,6 +218,22 @@ test.each([
   expect(await keysOf(world, 'orders')).toEqual(KEYS);
 });
 
+test.each(
+  ['bucket', 'archived'].flatMap((kind) => ['live', 'deleted', 'undone', 're-created'].map((state) => [kind, state])),
+)('the next snapshot has the copy of a %s topic that is %s', async (kind, state) => {
+  const world = await backedUp({ ...KINDS[kind], segment: {} }, { everyMs: 3000 });
+  if (state !== 'live') await world.clock.run(world.storage().deleteTopic('orders'));
+  if (state === 're-created') await world.clock.run(world.storage().createTopic('orders', { continues: true }));
+  await world.backup.restoreTopic('orders', { as: 'copy' });
+  if (state === 'undone' || state === 're-created') await world.backup.restoreTopic('orders');
+  for (const ms of [10_000, MINUTE]) {
+    await world.pass(ms);
+    const restored = await world.backup.restored();
+    for (const name of state === 'deleted' ? ['copy'] : ['copy', 'orders'])
+      expect([ms, name, await keysOf(restored, name)]).toEqual([ms, name, KEYS]);
+  }
+});
+
 test('a dry run says what a restore does, and changes nothing', async () => {
   const world = await backedUp(ON_BUCKET);
   await world.commit('deletion');
