@@ -19,6 +19,8 @@ export interface Removal {
   readonly expiry: Expiry;
   /** For a deletion: where the shard ended. */
   readonly end?: number;
+  /** For a mirror: the wall time at which it ends, unless its source confirms it again. */
+  readonly until?: number;
 }
 
 interface Head {

@@ -109,7 +109,7 @@ export class Copier {
 
   storeSourceStart(sourceStart: number): Promise<void> {
     return this.#inOrder(async () => {
-      if (sourceStart <= (this.#head.sourceStart ?? 0)) return;
+      if (sourceStart === (this.#head.sourceStart ?? 0)) return;
       await this.#admit();
       await this.#store({ sourceStart });
     });

@@ -14,7 +14,6 @@ import { CHAINS, headCodec, headKey } from '../chain/chain.ts';
 import type { Shards } from '../cluster/shards.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { isStorageError, StorageError } from '../runtime/errors.ts';
-import { getTopicHold } from '../settings/hold.ts';
 import { resolveSettings, valueAt } from '../settings/settings.ts';
 import { maxBatchBytesOf } from '../settings/tiers.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
@@ -25,8 +24,9 @@ import type { TopicChanges } from '../topics/changes.ts';
 import { rememberCompaction } from '../topics/mirrored/settings.ts';
 import { retiredKey, type TopicTable, topicCodec } from '../topics/table.ts';
 import { Copier } from './copier.ts';
-import { slowestReader, trimAsSource } from './log-start.ts';
+import { LogStart, slowestReader } from './log-start.ts';
 import { promotedRow } from './promoted-row.ts';
+import type { MissingOffsets, SourceStart } from './source-start.ts';
 import { uncopiedState } from './uncopied-state.ts';
 
 const MAX_SKIPPED = 256;
@@ -210,6 +210,16 @@ export class Mirrors {
   }
 
   /**
+   * Keeps what the source keeps for an undo, and lowers the log start after one. Pass every answer, in order, and wait
+   * for the result before {@link followLogStart}. @returns offsets that the source has, and that cannot come back here
+   */
+  async keepAsSource(shard: Shard, source: SourceStart): Promise<MissingOffsets | undefined> {
+    const log = this.#logOf(shard);
+    await log.opened();
+    return await log.part(LogStart).keep(source, log.part(Copier));
+  }
+
+  /**
    * Deletes what the source has deleted, unless its own retention keeps that. It stops at what a table or a durable
    * reader still needs, so call it periodically. Costs nothing if there is nothing to delete, and else waits for the
    * readers' answer, which can take minutes.
@@ -217,9 +227,7 @@ export class Mirrors {
   async followLogStart(shard: Shard, sourceStart: number): Promise<void> {
     const log = this.#logOf(shard);
     await log.opened();
-    const isDue = (): boolean => log.topic.mirror?.state === 'following' && log.logStart < sourceStart;
-    if (isDue()) await trimAsSource(log, sourceStart);
-    if (isDue() && getTopicHold(log.topic) !== undefined) await log.part(Copier).storeSourceStart(sourceStart);
+    await log.part(LogStart).follow(sourceStart, log.part(Copier));
   }
 
   /** A durable reader for which the shard may keep records below this offset. Works on any node. */

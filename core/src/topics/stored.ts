@@ -134,8 +134,9 @@ const CHAIN_PREFIX = 'chain/';
 
 function bytesFromMemory(log: ShardLog): BytesByInstance {
   const bytes: BytesByInstance = new Map();
-  // those that are kept for an undo count with the backups
-  const own = log.store.head.removals ? log.rows.filter(({ end }) => end > log.logStart) : log.rows;
+  // those that are kept for an undo count with the backups, which a mirror need not have
+  const own =
+    log.store.head.removals && !log.origin.isCopy ? log.rows.filter(({ end }) => end > log.logStart) : log.rows;
   for (const row of [...own, ...log.deleting]) add(bytes, row);
   if (log.open !== undefined) add(bytes, { ...log.open.row, bytes: log.open.stats.bytes });
   return bytes;

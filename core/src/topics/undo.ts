@@ -74,6 +74,8 @@ export class Undo {
     const found: Kept[] = [];
     const allHeads = wanted === undefined ? await headsOf(meta) : undefined;
     const add = async (row: TopicRow, revision: number, state: Kept['state']): Promise<void> => {
+      // only its source's undo brings its records back
+      if (row.mirror !== undefined) return;
       const byShard = allHeads ?? (await headsOf(meta, row.id));
       const topic = this.#table.stored.byId(row.id)?.topic;
       const heads = Array.from({ length: row.shards }, (_, shard) =>
@@ -100,7 +102,10 @@ export class Undo {
     return found.sort((a, b) => (b.deletedAt ?? b.at) - (a.deletedAt ?? a.at));
   }
 
-  /** The wall time of the topic's latest trim, purge, re-creation or change that deletes more, unless that has been undone. */
+  /**
+   * The wall time of the topic's latest trim, purge, re-creation or change that deletes more, unless that has been
+   * undone.
+   */
   async lastRemovalAt(name: string): Promise<number | undefined> {
     const row = this.#table.get(name)?.row;
     if (row === undefined) return undefined;

@@ -1,7 +1,8 @@
 import { readHeader, type Shard } from '@robustmq/core';
-import type { MirrorPosition } from '@robustmq/core/internal/mirror';
+import type { MirrorPosition, MissingOffsets } from '@robustmq/core/internal/mirror';
 import { Backoff, Condition, sleep } from '@robustmq/core/internal/runtime';
-import { arrivalsIn, gapsIn } from '../fetch/for-mirror.ts';
+import { logStartIfOpen } from '@robustmq/core/internal/shard';
+import { arrivalsIn, gapsIn, keptIn } from '../fetch/for-mirror.ts';
 import type { MirrorContext } from './context.ts';
 import { CopyWindow } from './copy-window.ts';
 import { compareLastBatch, lacksEpochs, maySkipTo, outOfRange, truncated } from './divergence.ts';
@@ -33,6 +34,7 @@ export class Follower {
   readonly #backoff = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
   readonly #filler = new HoleFiller();
   #error: string | undefined;
+  #missing: MissingOffsets | undefined;
 
   constructor(context: MirrorContext, source: Source, shard: Shard) {
     this.#context = { ...context, signal: this.#closed.signal };
@@ -49,6 +51,7 @@ export class Follower {
       node: this.#context.node.id,
       ...this.#lag.report(),
       writeAgesMs,
+      missing: this.#missing,
       error: this.#error,
     };
   }
@@ -142,10 +145,12 @@ export class Follower {
       // no later copy may overtake an abort
       if (prepared.aborts.size > 0) await window.drained();
       end = prepared.end;
-      if (answer.logStartOffset > position.logStart && clock.monotonic() >= trimAt) {
+      const keeping = this.#keepAsSource(answer);
+      window.add(0, keeping);
+      if (answer.logStartOffset > (logStartIfOpen(shard) ?? 0) && clock.monotonic() >= trimAt) {
         trimAt = Number.POSITIVE_INFINITY;
         // only its failure enters the window, since the copy must not wait for the answer of the mirror's readers
-        const trimming = mirrors.followLogStart(shard, answer.logStartOffset);
+        const trimming = keeping.then(() => mirrors.followLogStart(shard, answer.logStartOffset));
         void trimming.then(
           () => {
             trimAt = clock.monotonic() + this.#source.config.refreshIntervalMs;
@@ -155,6 +160,14 @@ export class Follower {
       }
       await window.waitForRoom();
     }
+  }
+
+  async #keepAsSource({ logStartOffset: logStart, aborts }: Fetched): Promise<void> {
+    // Kafka has no undo, but its log start can fall when another replica becomes the leader
+    if (this.#source.discovery.isOtherProduct || logStart < 0) return;
+    const missing = await this.#context.mirrors.keepAsSource(this.#shard, { logStart, kept: keptIn(aborts) });
+    // until discovery has asked, the source may still be Kafka
+    this.#missing = this.#shard.topic.mirror?.details?.kind === 'robustmq' ? missing : undefined;
   }
 
   async #prepare(from: number, answer: Fetched, ends: TransactionEnds): Promise<ToStore> {

@@ -107,6 +107,7 @@ export class Reports {
       return { topic: name, source: promoted?.source ?? '', state: 'promoted', settingsNotTaken: [], shards };
     const { source, state, stop } = mirror;
     const discovered = this.#sources.get(source)?.discovery.topics.get(name);
+    const failure = shards.find(({ error }) => error)?.error ?? discovered?.error;
     const records = shards.flatMap(({ lagRecords }) => lagRecords ?? []);
     const seconds = shards.flatMap(({ lagSeconds }) => lagSeconds ?? []);
     return {
@@ -115,11 +116,17 @@ export class Reports {
       state,
       stop,
       skipped: mirror.skipped,
-      error: stop ? undefined : (shards.find(({ error }) => error)?.error ?? discovered?.error ?? keyError(topic)),
+      error: stop ? undefined : (failure ?? keyError(topic) ?? missingError(shards)),
       lagRecords: records.length < shards.length ? undefined : records.reduce((sum, one) => sum + one, 0),
       lagSeconds: seconds.length < shards.length ? undefined : Math.max(0, ...seconds),
       settingsNotTaken: settingsNotTaken(discovered?.configs ?? [], topic),
       shards,
     };
   }
+}
+
+function missingError(shards: readonly MirroredShardStatus[]): string | undefined {
+  const { shard, missing } = shards.find((one) => one.missing) ?? {};
+  if (missing === undefined) return undefined;
+  return `partition ${shard} lacks offsets ${missing.from} to ${missing.end - 1}, which the source has. To copy them again, delete the topic here`;
 }

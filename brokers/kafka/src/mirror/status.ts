@@ -1,6 +1,6 @@
 /** What the mirror reports and accepts. All of it is plain JSON. */
 
-import type { SkippedRange } from '@robustmq/core/internal/mirror';
+import type { MissingOffsets, SkippedRange } from '@robustmq/core/internal/mirror';
 import type { LogComparison } from './compare/compare-logs.ts';
 import type { Answer, Finding } from './findings.ts';
 
@@ -35,7 +35,7 @@ export interface MirroredTopicStatus extends MirrorLag {
   readonly stop?: { readonly cause: string; readonly message: string } | undefined;
   /** The damaged batches and oversized records that an operator has skipped. */
   readonly skipped?: readonly SkippedRange[] | undefined;
-  /** A failure that the mirror retries by itself. After a promotion: the source has records that are not here. */
+  /** A failure that the mirror retries by itself, or records of the source that it will not copy. */
   readonly error?: string | undefined;
   readonly settingsNotTaken: readonly SettingNotTaken[];
   /** Empty once the topic is promoted. */
@@ -57,6 +57,8 @@ export interface MirroredShardStatus extends MirrorLag {
   readonly sourceEnd?: number | undefined;
   /** How long ago the source was last written, for a few writes that were at least a second apart. */
   readonly writeAgesMs?: readonly number[];
+  /** Offsets that an undo has brought back at the source, but not here. */
+  readonly missing?: MissingOffsets | undefined;
   readonly error?: string | undefined;
 }
 

@@ -1,8 +1,10 @@
 import { encodeBatch, StorageError } from '@robustmq/core';
 import { fakeAuthorizer } from '@robustmq/core/internal/testing';
 import { expect, test, vi } from 'vitest';
+import { at } from '../../../../core/test/mirror/source-log.ts';
 import { DEFAULTS } from '../../../../core/test/storage/harness.ts';
 import { freePort } from '../../../../test/support/free-port.ts';
+import { rawSource } from './raw-source.ts';
 import { following, Side, sourceAt, startMirror, transactional } from './sides.ts';
 
 const MiB = 1024 * 1024;
@@ -169,4 +171,16 @@ test.each([
   await second.reaches('slow', { lagRecords: most + 12 });
   release();
   await second.caughtUp('slow');
+});
+
+test("a log start that falls at another product's broker is no error", async () => {
+  const source = await rawSource();
+  source.add(at(0, 'a'), at(1, 'b'));
+  source.start = 1;
+  const target = await Side.open();
+  const mirror = startMirror(source, target);
+  await mirror.reaches('t', { shards: [{ end: 2 }] });
+  source.start = 0;
+  source.add(at(2, 'c'));
+  await mirror.reaches('t', { error: undefined, shards: [{ end: 3, missing: undefined }] });
 });

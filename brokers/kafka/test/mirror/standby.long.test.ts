@@ -87,7 +87,9 @@ test("a queue's mirror keeps what waits, and drops what the source has finished"
   expect(await target.records('t')).toEqual([['1:b', '2:c']]);
 
   await target.storage.alterTopic('t', { retention: { ms: -1 } });
-  await servicesOf(target.storage).mirrors.followLogStart(target.shard('t'), 2);
+  await expect.poll(() => target.shard('t').topic.settings.retention.ms).toBe(-1);
+  await source.shard('t').trim(2);
+  await expect.poll(() => target.shard('t').log.store.head.mirror.sourceStart).toBe(2);
   await mirror.promote(['t'], { force: true });
   expect(await target.records('t')).toEqual([['1:b', '2:c']]);
   expect(getTopicHold(target.storage.topic('t')).from).toEqual([2]);

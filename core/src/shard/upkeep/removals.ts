@@ -77,16 +77,19 @@ export async function endRemovals(log: LogView): Promise<void> {
   const { removals } = log.store.head;
   if (removals === undefined) return;
   const { keepTime, shortage, clock, logger } = log.environment;
-  await keepTime.stillKeeps(Math.min(...removals.map(({ at }) => at)));
+  const { isCopy } = log.origin;
+  if (!isCopy) await keepTime.stillKeeps(Math.min(...removals.map(({ at }) => at)));
   const wall = deletionTime(clock);
   const from = keptFrom(log.store.head);
   const stored = [...log.rows, ...(log.open ? [{ ...log.open.row, end: log.committed }] : [])];
   const full = stored.find((row) => row.base < log.logStart && row.end > from && shortage.affects(row.instance));
-  const left = (full ? [] : removals.filter(({ at }) => keepTime.keeps(at))).map((removal) => {
-    const { end: expiredTo = 0, appendMaxTs = 0 } =
-      rowsPastRetention(log, limitsOf(removal.expiry), wall, 0).at(-1) ?? {};
+  const isKept = ({ at, until = 0 }: Removal): boolean => (isCopy ? wall < until : keepTime.keeps(at));
+  const left = (full ? [] : removals.filter(isKept)).map((removal) => {
+    // a copy's source gives up what has expired there, so only the limits that were set here apply
+    const limits = isCopy ? log.origin.retention(log.topic) : limitsOf(removal.expiry);
+    const { end: expiredTo = 0, appendMaxTs = 0 } = rowsPastRetention(log, limits, wall, 0).at(-1) ?? {};
     const isPast =
-      appendMaxTs > removal.at && expiredTo > (removal.end ?? 0) && log.topic.undo?.deletedAt === undefined;
+      isCopy || (appendMaxTs > removal.at && expiredTo > (removal.end ?? 0) && log.topic.undo?.deletedAt === undefined);
     return { ...removal, from: Math.max(removal.from, isPast ? Math.min(expiredTo, log.logStart) : 0) };
   });
   if (isDeepStrictEqual(left, removals)) return;
@@ -108,11 +111,11 @@ function added(log: LogView, removal: Omit<Removal, 'from' | 'at'> & Partial<Rem
 }
 
 /** A lack of memory, or an operator who has given up damaged records, may have dropped segments that were kept. */
-function storedFrom({ store, rows, open, logStart }: LogView): number {
+export function storedFrom({ store, rows, open, logStart }: LogView): number {
   const first = rows[0] ?? open?.row;
   return Math.min(logStart, Math.max(keptFrom(store.head), first?.erasedTo ?? first?.base ?? logStart));
 }
 
-function trimTime({ store, environment }: LogView): number {
+export function trimTime({ store, environment }: LogView): number {
   return store.head.trimmedAt ?? Math.floor(deletionTime(environment.clock));
 }

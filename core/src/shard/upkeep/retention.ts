@@ -68,11 +68,12 @@ export async function applyRetention(log: LogView): Promise<void> {
   const last = expired.at(-1);
   if (last === undefined) return;
   if (last.end > log.logStart || expired.length > 1 || !isPinned(pinsOn(log, 'unlink'), last)) {
-    const { turn } = log.store.head;
+    const { turn, removals } = log.store.head;
     await log.own();
     await keepInLog(log, visible(log, last.end), wall);
     // an undo may have brought back the records below these, and a lowered retention must be recorded first
-    const head = () => (log.store.head.turn === turn && !isBehind(log.store.head, log.topic) ? {} : undefined);
+    const isSame = () => log.store.head.turn === turn && (!log.origin.isCopy || log.store.head.removals === removals);
+    const head = () => (isSame() && !isBehind(log.store.head, log.topic) ? {} : undefined);
     await dropRows(log, expired, Math.max(log.logStart, last.end), environment.tuning.deleteGraceMs, undefined, head);
   }
   // its row has the producer state, from which erasure.ts makes a segment once the store has space

@@ -10,7 +10,7 @@ import type { Finding } from '../findings.ts';
 import { listOffsets, type Route } from '../source-view.ts';
 import type { Partition } from './partition.ts';
 
-export type Bounds = Pick<ShardOffsets, 'logStart' | 'lastStable' | 'committed'>;
+export type Bounds = Pick<ShardOffsets, 'logStart' | 'lastStable' | 'committed' | 'keptFrom'>;
 /** @throws why the partition's bounds are not known */
 export type BoundsOf = (partition: Partition) => Bounds;
 
@@ -30,6 +30,8 @@ export async function boundsAtSource(client: SourceClient, partitions: readonly 
 export async function hasReached(partition: Partition, ours: Bounds, theirs: Bounds): Promise<boolean> {
   return (
     ours.committed >= theirs.committed &&
+    // the mirror has yet to follow an undo
+    !(ours.keptFrom !== undefined && ours.logStart > theirs.logStart) &&
     Math.max(ours.lastStable, theirs.logStart) >= theirs.lastStable &&
     (ours.logStart >= theirs.logStart ||
       keepsHistory(partition.topic) ||
