@@ -96,7 +96,10 @@ export class UrgentChanges {
   }
 }
 
-/** For a topic that appears: whether it is a copy, or returns after its deletion. Only a manifest shows its segments. */
+/**
+ * For a topic that appears: whether it is a copy, or returns after its deletion. Only a manifest shows its
+ * segments.
+ */
 export function arrivesWithRecords(topic: Topic): boolean {
   return topic.undo !== undefined || originalOf(topic) !== undefined;
 }
