@@ -102,10 +102,7 @@ export class Undo {
     return found.sort((a, b) => (b.deletedAt ?? b.at) - (a.deletedAt ?? a.at));
   }
 
-  /**
-   * The wall time of the topic's latest trim, purge, re-creation or change that deletes more, unless that has been
-   * undone.
-   */
+  /** The wall time of the latest trim, purge, re-creation or change that deletes more, unless that was undone. */
   async lastRemovalAt(name: string): Promise<number | undefined> {
     const row = this.#table.get(name)?.row;
     if (row === undefined) return undefined;

@@ -1,5 +1,8 @@
 /** A restore that undoes a topic's removals in place. It is one commit, which each shard then follows. */
 import { isDeepStrictEqual } from 'node:util';
+import { keptFrom } from '../../chain/removals.ts';
+import { settlesWithin } from '../../runtime/async/timeout.ts';
+import { errorMessage } from '../../runtime/error-message.ts';
 import { isStorageError, StorageError } from '../../runtime/errors.ts';
 import { SETTING_PATHS, valueAt } from '../../settings/settings.ts';
 import type { InternalStorage } from '../../storage/interface.ts';
@@ -7,11 +10,27 @@ import { untilSealed } from '../../topics/deletion.ts';
 import { checkShardLimit } from '../../topics/shard-limit.ts';
 import { topicOf } from '../../topics/table.ts';
 import type { Kept } from '../../topics/undo.ts';
+import { findTopic } from './find.ts';
+import type { TopicRestoresOptions } from './options.ts';
 import { RestoreRow, type TopicRestore } from './restore-row.ts';
 
 const MAX_NAMED = 10;
+/** How many snapshots an undo searches for its topic, which may be too new for any, and for how long. */
+const MAX_SNAPSHOTS = 2;
+const SNAPSHOTS_TIMEOUT_MS = 10_000;
 
-export async function undoTopic(storage: InternalStorage, kept: Kept, isDryRun = false): Promise<TopicRestore> {
+/** @throws META_GUARD_FAILED if the topic has changed */
+export async function undoTopic(options: TopicRestoresOptions, kept: Kept, isDryRun = false): Promise<TopicRestore> {
+  const undone = await undoInLog(options.storage, kept, isDryRun);
+  const ends = kept.heads.flatMap((head, at) => (keptFrom(head) < head.logStart ? [[at, head.logStart] as const] : []));
+  const notes = await Promise.all([
+    undoState(options, kept, isDryRun),
+    options.passedReaders(undone.name, new Map(ends)),
+  ]);
+  return { ...undone, notes: [...undone.notes, ...notes.flat()] };
+}
+
+async function undoInLog(storage: InternalStorage, kept: Kept, isDryRun: boolean): Promise<TopicRestore> {
   const { environment, policy, services } = storage;
   const { name, id, shards } = kept.row;
   if (kept.state === 'deleted') {
@@ -47,4 +66,19 @@ export async function undoTopic(storage: InternalStorage, kept: Kept, isDryRun =
   if (late.length === 0) return job.value;
   const named = [...late.slice(0, MAX_NAMED), ...(late.length > MAX_NAMED ? ['...'] : [])].join(', ');
   return { ...job.value, notes: [...notes, `These shards do not answer, and follow when they do: ${named}.`] };
+}
+
+/** The topic is back by now, so this must not fail for want of the snapshots. @returns notes */
+async function undoState(options: TopicRestoresOptions, { row, at }: Kept, isDryRun: boolean): Promise<string[]> {
+  const { storage, cluster, withStore, restoreState } = options;
+  const { meta, clock } = storage.environment;
+  const restoring = withStore(async (store) => {
+    const found = await findTopic(store, { meta, cluster }, ({ id }) => id === row.id, at, MAX_SNAPSHOTS);
+    return found ? await restoreState(found.saved, found, topicOf(row, storage.policy), isDryRun) : [];
+  });
+  const why = await settlesWithin(clock, SNAPSHOTS_TIMEOUT_MS, restoring).then(
+    (isDone) => !isDone && 'no answer in time',
+    errorMessage,
+  );
+  return why ? [`Could not look for deleted schemas in the snapshots: ${why}.`] : await restoring;
 }
