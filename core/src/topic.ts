@@ -39,7 +39,7 @@ export interface UndoState {
   readonly turn: number;
   /** The wall time since which it is deleted. */
   readonly deletedAt?: number;
-  /** Set if the latest turn is an undo: its wall time, and for how long its records had been removed. */
+  /** The wall time of the latest undo, and for how long its records had been removed. */
   readonly undone?: { readonly at: number; readonly afterMs: number };
   /** Set if the latest turn is a re-creation by a client, with what an undo puts back. */
   readonly recreated?: {

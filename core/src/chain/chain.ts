@@ -42,7 +42,7 @@ export interface HeadRow {
   readonly turn?: number;
   readonly expiry?: Expiry;
   /** Where the shard ended when a client last created its deleted topic again. It outlasts the removal. */
-  readonly cutAt?: number;
+  readonly cutAt?: number | undefined;
 }
 
 /** In the head row of a mirrored shard. */

@@ -106,6 +106,8 @@ export interface SavedShard {
   readonly peak?: number | undefined;
   /** See `HeadRow.trims`. */
   readonly trims?: HeadRow['trims'];
+  /** See `HeadRow.cutAt`. */
+  readonly cutAt?: HeadRow['cutAt'];
   /** The first offset of the oldest open transaction, if any. */
   readonly openFrom?: number | undefined;
   /** The shard could not be read, and is saved as of this wall time; 0: not at all. */

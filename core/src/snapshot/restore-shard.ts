@@ -119,6 +119,7 @@ export async function restoreShard(plan: PlannedShard, options: RestoreShardOpti
   const head = {
     expiry: expiryOf(topic.settings),
     trims: bounds.trims,
+    cutAt: bounds.cutAt,
     epoch: epoch + skips.epochs,
     owner: 0,
     logStart,

@@ -145,7 +145,7 @@ export class ShardCopier {
   async #save(job: Job, found: ShardEnd, signal: AbortSignal): Promise<void> {
     const { topic, index, key, copy } = job;
     const { storage, blobs, scheduled, progress } = this.#options;
-    const { logStart, end, epoch, peak, openFrom, trims } = found;
+    const { logStart, end, epoch, peak, openFrom, trims, cutAt } = found;
     const unchanged = (): Extent[] =>
       copy.segments.map((one) => ({ ...one, state: 'SEALED', bytes: one.chunks.length }));
     const put = (bytes: Uint8Array): Promise<BlobRef> =>
@@ -163,13 +163,13 @@ export class ShardCopier {
       else
         Object.assign(copy, {
           segments,
-          bounds: { logStart, end: reached, epoch, peak, openFrom, trims },
+          bounds: { logStart, end: reached, epoch, peak, openFrom, trims, cutAt },
           unused: undefined,
         });
     };
     const saved = await saveShard(
       storage.shard(topic, index),
-      { logStart, end, epoch, peak, openFrom, trims },
+      { logStart, end, epoch, peak, openFrom, trims, cutAt },
       {
         blobs: { put, hasAll: (chunks) => blobs.hasAll(chunks) },
         earlier: copy.unused ?? copy.segments,

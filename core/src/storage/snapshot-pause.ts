@@ -53,6 +53,8 @@ export interface ShardEnd {
   readonly chain?: string;
   /** @internal */
   readonly trims?: HeadRow['trims'];
+  /** @internal */
+  readonly cutAt?: HeadRow['cutAt'];
 }
 
 type PausedShard = ChainView & { readonly epoch: number; readonly recorder: Pick<HeadRow, 'peak'> };
@@ -151,6 +153,7 @@ function endOf(log: PausedShard): ShardEnd {
     chain,
     ...(recorder.peak !== undefined && { peak: recorder.peak }),
     ...(store.head.trims && { trims: store.head.trims }),
+    ...(store.head.cutAt !== undefined && { cutAt: store.head.cutAt }),
     ...(lastStable < committed && { openFrom: lastStable }),
   };
 }

@@ -41,7 +41,7 @@ export function recreatedRow(
   policy: TopicPolicy,
   isKept: (at: number) => boolean,
 ): TopicRow {
-  const { id, name, shards, lowered, undo: { turn = 0, deletedAt = 0, recreated } = {} } = deleted;
+  const { id, name, shards, lowered, undo: { turn = 0, deletedAt = 0, recreated, undone } = {} } = deleted;
   const { annotations: { [RETENTION_ORIGIN_ANNOTATION]: origin, ...own } = {}, ...settings } = deleted.overrides;
   const marks = { [EMPTIED_ANNOTATION]: `${deletedAt}`, ...(origin && { [RETENTION_ORIGIN_ANNOTATION]: origin }) };
   const kept = alteredOverrides({ ...settings, annotations: marks }, wanted);
@@ -53,7 +53,11 @@ export function recreatedRow(
   const earlier = recreated && isKept(recreated.deletedAt) ? recreated : { annotations: own, limits: {} };
   const limits = { ...Object.fromEntries(lower), ...earlier.limits };
   const overrides = alteredOverrides(kept, overridesOf(lower.map(([setting]) => [setting, null])));
-  const undo = { turn: turn + 1, recreated: { deletedAt, annotations: earlier.annotations, limits } };
+  const undo = {
+    turn: turn + 1,
+    ...(undone && { undone }),
+    recreated: { deletedAt, annotations: earlier.annotations, limits },
+  };
   return { id, name, shards, overrides, lowered, undo };
 }
 

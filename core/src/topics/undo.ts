@@ -142,7 +142,9 @@ export class Undo {
   } {
     const expiries = heads.flatMap(({ removals = [] }) => removals.map(({ expiry }) => expiry));
     const now = Math.floor(this.#environment.clock.wall());
-    const times = { at: now, afterMs: Math.max(0, now - since) };
+    const { at: earlierAt = 0, afterMs = 0 } = row.undo?.undone ?? {};
+    // what was left of an earlier undo's pause is still owed
+    const times = { at: now, afterMs: Math.max(0, now - since) + Math.max(0, earlierAt + afterMs - since) };
     const undone = undoneRow(row, times, expiries, this.#table.policy, (at) => this.#isKept(at));
     const key = topicKey(row.name);
     const mutation = { guards: [{ key, revision }], puts: [{ key, value: topicCodec.encode(undone) }] };

@@ -1,5 +1,6 @@
 import type { Shard, StorageAdapter, Topic } from '@robustmq/core';
 import { recreatedFrom } from '@robustmq/core/internal/shard';
+import { emptiedAt } from '@robustmq/core/internal/topics';
 import type { RetainedMessage } from './retained-records.ts';
 
 /** The first offset of each shard, shared by all lookups. Another deletion replaces the topic's object. */
@@ -35,5 +36,5 @@ export class RecreatedTopics {
 }
 
 export function isRecreated(topic: Topic | undefined): boolean {
-  return topic?.undo?.recreated !== undefined;
+  return Number.isFinite(emptiedAt(topic));
 }

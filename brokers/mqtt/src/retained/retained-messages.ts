@@ -72,7 +72,7 @@ export class RetainedMessages {
   /** Keys (name and source) of deleted retained messages. Their records have an empty payload. */
   readonly #deleted = new Set<string>();
   readonly #recreatedStarts: RecreatedStarts = new WeakMap();
-  readonly #sweptTurns = new Map<string, number | undefined>();
+  readonly #sweptAt = new Map<string, number>();
   readonly #sweeps: Loop;
   #isClosed = false;
 
@@ -264,7 +264,7 @@ export class RetainedMessages {
       deleted: this.#deleted,
       sources: [...this.#copiedOffsets.keys()],
       recreated: new RecreatedTopics(storage, this.#recreatedStarts),
-      sweptTurns: this.#sweptTurns,
+      sweptAt: this.#sweptAt,
       homeOf: (source) => this.#enrolled.retainedShardOf(source),
       copyTo: (source) => this.#enrolled.copyOf(source),
       settled: async () => {

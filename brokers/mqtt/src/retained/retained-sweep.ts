@@ -2,6 +2,7 @@ import { type KeyIndex, keyToName, type RecordIdentity } from '@robustmq/broker-
 import { leavesMqttName } from '@robustmq/broker-common/internal/topics';
 import type { StorageAdapter, Topic } from '@robustmq/core';
 import { servicesOf } from '@robustmq/core/internal/storage';
+import { emptiedAt } from '@robustmq/core/internal/topics';
 import { isRecreated, type RecreatedTopics } from './recreated-topics.ts';
 import type { RemovedKey, RetainedCopy } from './retained-copy.ts';
 import {
@@ -24,8 +25,8 @@ export interface SweepOptions {
   /** Every source shard that has been copied from. */
   readonly sources: readonly string[];
   readonly recreated: RecreatedTopics;
-  /** By source: the turn of the re-creation whose earlier messages have been removed. */
-  readonly sweptTurns: Map<string, number | undefined>;
+  /** By source: the time of the deletion whose messages have been removed from a re-created topic. */
+  readonly sweptAt: Map<string, number>;
   homeOf(source: SourceId): number;
   copyTo(source: SourceId): RetainedCopy | undefined;
   /** Resolves when everything published so far is in the index, or to false if some of it is unreadable now. */
@@ -94,18 +95,18 @@ async function sweepTopics(options: SweepOptions): Promise<void> {
   for (const source of gone) {
     const id = parseSource(source);
     await copyTo(id)?.remove([{ key: checkpointKey(id) }]);
-    options.sweptTurns.delete(source);
+    options.sweptAt.delete(source);
   }
 }
 
 /** The same for the messages from before the deletion of a topic that a client has created again. */
 async function sweepRecreated(options: SweepOptions): Promise<void> {
-  const { storage, index, sources, recreated, sweptTurns, homeOf, copyTo } = options;
+  const { storage, index, sources, recreated, sweptAt, homeOf, copyTo } = options;
   const due = new Map<string, Topic>();
   for (const source of sources) {
     const id = parseSource(source);
     const topic = storage.topicById(id.topicId);
-    if (topic === undefined || !isRecreated(topic) || sweptTurns.get(source) === topic.undo?.turn) continue;
+    if (topic === undefined || !isRecreated(topic) || sweptAt.get(source) === emptiedAt(topic)) continue;
     if (copyTo(id) !== undefined && !(await servicesOf(storage).keptTopics.keepsEarlier(topic))) due.set(source, topic);
   }
   if (due.size === 0) return;
@@ -119,7 +120,7 @@ async function sweepRecreated(options: SweepOptions): Promise<void> {
     }
     await remove(options, hidden);
   }
-  for (const [source, { undo }] of due) sweptTurns.set(source, undo?.turn);
+  for (const [source, topic] of due) sweptAt.set(source, emptiedAt(topic));
 }
 
 async function remove({ copyTo }: SweepOptions, locations: readonly RecordLocation[]): Promise<void> {

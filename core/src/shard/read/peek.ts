@@ -68,7 +68,8 @@ export async function recreatedFrom(shard: Shard): Promise<number | undefined> {
   const { log, topic, index } = shard;
   const row = log.isOpen ? undefined : await log.environment.meta.get(headKey(topic.id, index));
   const head = row ? headCodec.decode(row.value, row.key) : log.isOpen ? log.store.head : NEW_HEAD;
-  return (head.turn ?? 0) < (topic.undo?.turn ?? 0) ? undefined : (head.cutAt ?? 0);
+  if ((head.turn ?? 0) >= (topic.undo?.turn ?? 0)) return head.cutAt ?? 0;
+  return topic.undo?.recreated === undefined ? 0 : undefined;
 }
 
 /** Whether this node owns the shard, and has yet to open it. */

@@ -65,7 +65,9 @@ export async function followTopic(log: LogView): Promise<void> {
       return { head: { ...removal, turn, expiry, logStart: end, cutAt: end, trimmedAt: trimTime(log) } };
     }
     if ((store.head.turn ?? 0) < turn)
-      return { head: { turn, expiry, logStart: storedFrom(log), removals: undefined, trims: undefined } };
+      return {
+        head: { turn, expiry, logStart: storedFrom(log), removals: undefined, trims: undefined, cutAt: undefined },
+      };
     if (!isBehind(store.head, topic)) return undefined;
     const isLowered = before !== undefined && expiresSooner(before, expiry) && canUndo(log.environment, topic);
     return { head: { ...(isLowered && added(log, { expiry: before }, keepMs)), expiry } };

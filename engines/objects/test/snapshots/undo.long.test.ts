@@ -303,10 +303,13 @@ test.each(['trim', 'retention'])(
   },
 );
 
-test('records that grew too old while their topic was deleted get their retention again', async () => {
+test('records that grew too old while their topic was deleted get their retention again, after a second undo too', async () => {
   const world = await backedUp({ ...KINDS.journal, retention: { ms: DAY } });
   await world.commit('deletion');
   await world.wait(3 * DAY);
+  await world.backup.restoreTopic('orders');
+  await world.commit('deletion');
+  await recreate(world);
   await world.backup.restoreTopic('orders');
   await world.wait(20 * HOUR);
   expect(await keysOf(world, 'orders')).toEqual(KEYS);

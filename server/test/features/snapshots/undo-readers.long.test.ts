@@ -474,6 +474,20 @@ test.each([
   expect((await recordsOf(node, 'orders')).map((record) => record.split(' ')[1])).toEqual(['old', 'during']);
 });
 
+test('a restore from a snapshot does not bring back the earlier retained messages of a re-created topic', async () => {
+  const { site, node } = await started();
+  await publish(node, 'orders/a', 'old', true);
+  await expect.poll(() => retainedKeys(node), POLL).toEqual(['orders/a']);
+  await run(node, 'topic delete orders');
+  await publish(node, 'orders/b', 'new', true);
+  const { name } = await nextSnapshot(node);
+  await node.stop();
+  const [restored, got] = [await site.restored(name, 'new', ['snapshots.every=1h']), []];
+  await (await connect(restored, undefined, got)).subscribeAsync(['orders/a', 'orders/b'], { qos: 1 });
+  await expect.poll(() => got, POLL).toContain('new');
+  expect(got).toEqual(['new']);
+});
+
 test('the earlier retained messages of a re-created topic are deleted once there is no undo', async () => {
   const clock = leapingClock();
   const { node } = await started(['snapshots.keep=1d'], clock);
