@@ -1,6 +1,7 @@
 /** A restore that undoes a topic's removals in place. It is one commit, which each shard then follows. */
 import { isDeepStrictEqual } from 'node:util';
 import { keptFrom } from '../../chain/removals.ts';
+import { SCHEMA_HEAD } from '../../recovery/schema-rows.ts';
 import { settlesWithin } from '../../runtime/async/timeout.ts';
 import { errorMessage } from '../../runtime/error-message.ts';
 import { isStorageError, StorageError } from '../../runtime/errors.ts';
@@ -72,6 +73,9 @@ async function undoInLog(storage: InternalStorage, kept: Kept, isDryRun: boolean
 async function undoState(options: TopicRestoresOptions, { row, at }: Kept, isDryRun: boolean): Promise<string[]> {
   const { storage, cluster, withStore, restoreState } = options;
   const { meta, clock } = storage.environment;
+  // without a registry there is nothing to look for, and reading the snapshots costs more than the undo
+  const hasSchemas = await meta.get(SCHEMA_HEAD).then(Boolean, () => true);
+  if (!hasSchemas) return [];
   const restoring = withStore(async (store) => {
     const found = await findTopic(store, { meta, cluster }, ({ id }) => id === row.id, at, MAX_SNAPSHOTS);
     return found ? await restoreState(found.saved, found, topicOf(row, storage.policy), isDryRun) : [];
