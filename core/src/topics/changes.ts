@@ -315,18 +315,13 @@ export class TopicChanges {
     return this.#update(topic, (row) => ({ ...row, lowered: { ...row.lowered, purge } }));
   }
 
-  async #update({ id, name }: Topic, change: (row: TopicRow, topic: Topic) => TopicRow | undefined): Promise<Topic> {
-    for (let tries = 1; ; tries++) {
+  #update({ id, name }: Topic, change: (row: TopicRow, topic: Topic) => TopicRow | undefined): Promise<Topic> {
+    return retryAfterChanges(async () => {
       const known = (await this.#load(name)) && this.#table.byId(id);
       if (known === undefined) throw unknownTopic(name);
       const row = change(known.row, known.topic);
-      if (row === undefined) return known.topic;
-      try {
-        return await this.#replace(row, known.revision);
-      } catch (error) {
-        if (!isStorageError(error, 'META_GUARD_FAILED') || tries >= MAX_TRIES) throw error;
-      }
-    }
+      return row === undefined ? known.topic : await this.#replace(row, known.revision);
+    });
   }
 
   async renameSource({ id }: Topic, from: string, source: string): Promise<void> {
@@ -356,14 +351,11 @@ export class TopicChanges {
 
   /** A queue changes its topic as it makes progress, so this tries again after a change, unless `ifUnchanged`. */
   async delete({ name, id }: Topic, keeps: Keeps, ifUnchanged = false): Promise<void> {
-    for (let tries = 1; ; tries++) {
-      try {
-        return await this.#delete(name, keeps);
-      } catch (error) {
-        if (ifUnchanged || !isStorageError(error, 'META_GUARD_FAILED') || tries >= MAX_TRIES) throw error;
-      }
-      if ((await this.#load(name))?.id !== id) throw unknownTopic(name);
-    }
+    if (ifUnchanged) return await this.#delete(name, keeps);
+    await retryAfterChanges(async (isRetry) => {
+      if (isRetry && (await this.#load(name))?.id !== id) throw unknownTopic(name);
+      await this.#delete(name, keeps);
+    });
   }
 
   async #delete(name: string, keeps: Keeps): Promise<void> {
@@ -381,6 +373,16 @@ export class TopicChanges {
     const result = await commitDeletion(this.#environment, { row, key: topicKey(name), revision: known.revision });
     if (!result.ok) throw changedConcurrently(name);
     this.#table.remove(name, result.revision);
+  }
+}
+
+async function retryAfterChanges<T>(attempt: (isRetry: boolean) => Promise<T>): Promise<T> {
+  for (let tries = 1; ; tries++) {
+    try {
+      return await attempt(tries > 1);
+    } catch (error) {
+      if (!isStorageError(error, 'META_GUARD_FAILED') || tries >= MAX_TRIES) throw error;
+    }
   }
 }
 
