@@ -76,7 +76,10 @@ export interface ShelvedSegment {
 
 export interface ArchiveContext<Config = unknown>
   extends Pick<EngineContext<Config>, 'config' | 'clock' | 'random' | 'logger' | 'signal'> {
-  /** The cluster whose archive to read, if the store holds more than one. */
+  /**
+   * The cluster whose archive to read, if the store holds more than one. For a node's `openBlobs`, it is the
+   * `incarnation` of the open instance, which identifies the store.
+   */
   readonly cluster?: string;
 }
 

@@ -39,6 +39,20 @@ test('a root that is unmounted under a running node takes no records, and is use
     });
   }));
 
+test('a snapshot fails while the root is unmounted, and writes nothing into the mount point', () =>
+  inFolder(async (folder) => {
+    const { root, mount, unmount } = await volumeIn(folder);
+    await withNode({ sets: [instanceAt(root), 'snapshots.engine=nas'] }, async (node) => {
+      const snapshot = (name: string) => command(['snapshot', 'create', name], { node });
+      expect((await snapshot('before')).code).toBe(0);
+      await unmount();
+      expect(await snapshot('during')).toMatchObject({ code: 1, error: expect.stringContaining('mounted') });
+      expect(await readdir(root)).toEqual([]);
+      await mount();
+      expect((await snapshot('after')).code).toBe(0);
+    });
+  }));
+
 test('a node that restarts while the root is unmounted waits for it, although it has no segments there', () =>
   inFolder(async (folder) => {
     const { root, mount, unmount } = await volumeIn(folder);

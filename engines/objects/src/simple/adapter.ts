@@ -45,6 +45,11 @@ export class SimpleStoreAdapter implements ObjectStore {
     this.#isOnDisk = isOnDisk;
   }
 
+  /** For a connection that never reads the marker itself. */
+  expectMarker(key: string): void {
+    this.#noteObject(key);
+  }
+
   async put(key: string, body: readonly Uint8Array[], options: CallOptions): Promise<void> {
     // always a copy, because the store may keep it and the caller reuses its buffers
     await this.#change('put()', options, (store, signal) => store.put(key, Buffer.concat(body), signal));

@@ -10,6 +10,7 @@ import { openObjectArchive } from '../archive.ts';
 import type { Hints, ObjectBackend } from '../backend.ts';
 import { openObjectBlobs } from '../blobs.ts';
 import { forecast } from '../forecast.ts';
+import { MARKER_OBJECT, ObjectNames } from '../keys.ts';
 import { openObjects } from '../open.ts';
 import { MAX_BATCH_BYTES, MEASURED_FLUSH_INTERVAL, OBJECT_PROPERTIES, type ObjectSettings } from '../settings.ts';
 import { SimpleStoreAdapter } from './adapter.ts';
@@ -54,7 +55,9 @@ export function defineObjectEngine<Config = Record<string, unknown>>(
   // only a node's instance has reloads
   const openStore = (ctx: ArchiveContext<Config & ObjectSettings>): ReturnType<typeof options.open> =>
     options.open({ currentConfig: () => ctx.config, ...ctx });
-  const backendOf = async (ctx: ArchiveContext<Config & ObjectSettings>): Promise<ObjectBackend> => {
+  const backendOf = async (
+    ctx: ArchiveContext<Config & ObjectSettings>,
+  ): Promise<ObjectBackend & { store: SimpleStoreAdapter }> => {
     const connection = new StoreConnection(async () => await openStore(ctx), ctx);
     const declared = durabilityOf?.(ctx.config) ?? durability;
     const isOnDisk = declared === 'fsync';
@@ -80,7 +83,12 @@ export function defineObjectEngine<Config = Record<string, unknown>>(
     store: { kind: 'object-store', open: openStore },
     open: async (ctx) => await openObjects(ctx, await backendOf(ctx)),
     openArchive: async (ctx) => await openObjectArchive(ctx, await backendOf(ctx)),
-    openBlobs: async (ctx) => openObjectBlobs(ctx, await backendOf(ctx)),
+    async openBlobs(ctx) {
+      const backend = await backendOf(ctx);
+      if (ctx.cluster !== undefined)
+        backend.store.expectMarker(new ObjectNames(ctx.config.prefix, ctx.cluster).keyOf(MARKER_OBJECT));
+      return openObjectBlobs(ctx, backend);
+    },
     forecast: (settings, load) => forecast(settings, load),
   };
 }

@@ -68,9 +68,10 @@ export class NodeSnapshots {
 
   /** @throws SNAPSHOTS_OFF */
   async withStore<T>(signal: AbortSignal, run: (store: BlobStore) => Promise<T>): Promise<T> {
-    const { config, clock, random, logger } = this.#options;
+    const { config, instances, clock, random, logger } = this.#options;
     const { withSnapshotStore } = await import('./open-store.ts');
-    return await withSnapshotStore(config, { clock, random, logger, signal }, run);
+    const cluster = instances.get(config.snapshots?.engine ?? '')?.engine.incarnation;
+    return await withSnapshotStore(config, { clock, random, logger, signal, ...(cluster && { cluster }) }, run);
   }
 
   /** @throws SNAPSHOTS_OFF, and as `takeSnapshot` */
