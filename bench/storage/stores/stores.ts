@@ -1,7 +1,8 @@
 /**
  * `npm run bench -- stores [--only NAMES --partitions 4,200 --seconds 5 --megabytes 450 --profile]`: writes, follows
  * and replays a topic on each engine and tier, and then calls the bare store with the node's mean sizes of a call. The
- * names are in targets.ts. A turn ends after the seconds or the megabytes. A replay follows a restart.
+ * names are in targets.ts. A turn ends after the seconds or the megabytes. A reader catches up on the open segments,
+ * and replays them after a restart.
  */
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -105,23 +106,24 @@ async function measure({ start, isTier, isVolatile }: Target, partitions: number
   await write('bench-warm-up', { readers: 1, once: true });
   const written = await write('bench-written', {});
   const followed = await write('bench-followed', { readers: 1, once: true });
+  const replay = (topic: string, bytes: number, settle?: () => Promise<void>): Promise<Turn> => {
+    const options = { producers: 0, readers: 1, earliest: true, once: true, maxBytes: bytes };
+    return turn(node, topic, partitions, { ...options, duration: REPLAY_TIMEOUT }, settle);
+  };
+  const caughtUp = await replay('bench-written', written.bytes);
   if (!isVolatile) {
     await node.stop();
     node = await startNode();
   }
-  const replay = (topic: string, bytes: number): Promise<Turn> => {
-    const options = { producers: 0, readers: 1, earliest: true, once: true, maxBytes: bytes };
-    return turn(node, topic, partitions, { ...options, duration: REPLAY_TIMEOUT });
-  };
-  // as a warm-up
-  await replay('bench-followed', followed.bytes);
+  // a warm-up, and a restart seals all segments, which an object engine then rewrites
+  await replay('bench-followed', followed.bytes, () => untilRewritten(node));
   const replayed = await replay('bench-written', written.bytes);
   await node.kill();
   await using bareStore = await store.bare?.();
   const sizes = { putBytes: written.callBytes, getBytes: replayed.callBytes };
   const bare: Partial<Record<string, Cost>> | undefined =
     bareStore && (await measureBare(bareStore, { ...sizes, maxBytes: written.bytes, seconds }));
-  return { turns: { write: written, follow: followed, replay: replayed }, bare };
+  return { turns: { write: written, follow: followed, 'catch up': caughtUp, replay: replayed }, bare };
 }
 
 async function turn(
@@ -158,6 +160,12 @@ function untilArchived({ ports }: ServerProcess, bytes: number): Promise<unknown
     const { archivedBytes, waiting, copies } = await archiveAmounts(ports.admin);
     return archivedBytes >= bytes && waiting + copies === 0;
   });
+}
+
+async function untilRewritten(node: ServerProcess): Promise<void> {
+  const isDone = async () => sumOf(await metricsOf(node), /^robust_objects_uncompacted_segments/) === 0;
+  await until('all segments to be rewritten', isDone);
+  await waitUntilIdle(node.pid);
 }
 
 async function metricsOf({ ports }: ServerProcess): Promise<string[]> {

@@ -99,7 +99,11 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       10,
       0,
     ),
-    pieceBytes: size('Size of the aligned pieces that files are read in', 8 * MiB, 64 * 1024),
+    pieceBytes: size(
+      'Size of the aligned pieces that files are read in; a sixteenth of it for write-ahead files',
+      8 * MiB,
+      64 * 1024,
+    ),
     // the minimum is 2: streaming a file takes one request, and reading its source takes another
     hotRequests: wholeNumber('Maximum concurrent requests for live data', 16, 2, 512),
     coldRequests: wholeNumber('Maximum concurrent reads of sealed segments', 8, 1, 512),

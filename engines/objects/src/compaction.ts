@@ -5,9 +5,12 @@
  * delete the rows of the runs, delete unreferenced objects. A restore reads the runs until a manifest lists the image.
  */
 import { isStorageError } from '@robustmq/core';
+import { Pace, Semaphore } from '@robustmq/core/internal/runtime';
 import type { Environment } from './environment.ts';
 import { type Images, SMALL_IMAGE_BYTES } from './images.ts';
+import { runOrder } from './log/log-object.ts';
 import { type Place, pointerKey, type SegmentRow, segmentKey, UNLISTED_PREFIX } from './meta/rows.ts';
+import { PointerLog } from './segment/pointers.ts';
 import type { Segments } from './segment/segments.ts';
 
 /** Small segments wait until this many bytes of them can share an object. */
@@ -17,12 +20,17 @@ export const SMALL_SEGMENT_MAX_WAIT_MS: number = 10 * 60 * 1000;
 /** Maximum rows per commit. */
 const ROWS_PER_COMMIT = 100;
 /**
- * How many segments are compacted at once. A large one holds several parts in memory. Small ones that finish together
- * share an object. With the read-ahead, their reads stay below the default of `hotRequests`.
+ * The segments of a group are compacted together, so they share their downloads, and small ones share an object. A
+ * group fills this many parts. A segment counts with its size, but with at most one part and at least
+ * {@link MIN_WEIGHT} of one.
  */
-const LARGE_AT_ONCE = 4;
-const SMALL_AT_ONCE = 16;
-const READ_AHEAD_RUNS = 2;
+const PARTS_PER_GROUP = 4;
+const MIN_WEIGHT = 1 / 16;
+/** Half the default of `hotRequests`. */
+const DOWNLOADS_AT_ONCE = 16;
+const COMMITS_AT_ONCE = 16;
+/** A segment reads ahead by this share of a part, but by at least two runs. */
+const READ_AHEAD_SHARE = 1 / 4;
 const READ_BACK_BYTES = 1024 * 1024;
 /** A round starts no compaction after this long, so that a slow store or a tight budget does not delay deletions. */
 const MAX_ROUND_MS = 30_000;
@@ -30,6 +38,8 @@ const MAX_ROUND_MS = 30_000;
 interface Candidate {
   /** When the segment became a candidate, in monotonic ms. */
   readonly since: number;
+  /** Like `since`, or a round after its compaction last failed. */
+  readonly queuedAt: number;
   readonly bytes: number;
 }
 
@@ -44,11 +54,14 @@ export class Compaction {
   readonly #candidates = new Map<string, Candidate>();
   /** Compactions in progress, started by housekeeping or by a request for a segment's location. */
   readonly #running = new Map<string, Promise<void>>();
+  readonly #downloads = new Semaphore(DOWNLOADS_AT_ONCE);
+  readonly #pace: Pace;
 
   constructor(environment: Environment, segments: Segments, images: Images) {
     this.#environment = environment;
     this.#segments = segments;
     this.#images = images;
+    this.#pace = new Pace(environment.clock);
   }
 
   get waiting(): number {
@@ -69,7 +82,8 @@ export class Compaction {
   add(id: string, bytes: number): void {
     // an empty segment has nothing to move
     if (bytes === 0 || this.#candidates.has(id)) return;
-    this.#candidates.set(id, { since: this.#environment.clock.monotonic(), bytes });
+    const since = this.#environment.clock.monotonic();
+    this.#candidates.set(id, { since, queuedAt: since, bytes });
   }
 
   forget(id: string): void {
@@ -81,31 +95,23 @@ export class Compaction {
    * @returns the approximate number of requests made
    */
   async run(requests: number, signal: AbortSignal): Promise<number> {
-    const { clock, partBytes, logger } = this.#environment;
+    const { clock, partBytes } = this.#environment;
     const until = clock.monotonic() + MAX_ROUND_MS;
     let used = 0;
-    const work = async (queue: Iterable<DueSegment>): Promise<void> => {
-      for (const [id, candidate] of queue) {
-        // each segment needs at least one read and one put
-        if (used + 2 > requests || signal.aborted || clock.monotonic() > until) return;
-        used += 2 + 2 * Math.ceil(candidate.bytes / partBytes);
-        try {
-          await this.compact(id);
-          if (!this.#candidates.has(id)) this.compacted++;
-        } catch (error) {
-          if (isStorageError(error, 'CLOSED')) return;
-          // the status reports a full store
-          if (!isStorageError(error, 'DISK_FULL'))
-            logger.warn({ segment: id, err: error }, 'a segment could not be compacted yet');
-          // move it to the end, so that segments which always fail do not starve the others
-          if (this.#candidates.delete(id)) this.#candidates.set(id, candidate);
-        }
+    const work = async (queue: DueSegment[]): Promise<void> => {
+      for (const group of groupsOf(queue, partBytes)) {
+        if (signal.aborted || clock.monotonic() > until) return;
+        const attempts = group.map(([id, candidate]) => {
+          // each segment needs at least one read and one put
+          if (used + 2 > requests) return false;
+          used += 2 + 2 * Math.ceil(candidate.bytes / partBytes);
+          return this.#attempt(id, candidate);
+        });
+        if ((await Promise.all(attempts)).includes(false)) return;
       }
     };
-    const workers = (count: number, queue: Iterable<DueSegment>) => Array.from({ length: count }, () => work(queue));
     const { large, small } = this.#dueSegments();
-    // the workers of each kind share one iterator
-    await Promise.all([...workers(LARGE_AT_ONCE, large.values()), ...workers(SMALL_AT_ONCE, small.values())]);
+    await Promise.all([work(large), work(small)]);
     return used;
   }
 
@@ -114,6 +120,24 @@ export class Compaction {
     const running = this.#running.get(id) ?? this.#compact(id).finally(() => this.#running.delete(id));
     this.#running.set(id, running);
     return running;
+  }
+
+  /** @returns false if the engine is closed */
+  async #attempt(id: string, candidate: Candidate): Promise<boolean> {
+    const { clock, logger } = this.#environment;
+    try {
+      await this.compact(id);
+      if (!this.#candidates.has(id)) this.compacted++;
+    } catch (error) {
+      if (isStorageError(error, 'CLOSED')) return false;
+      // the status reports a full store
+      if (!isStorageError(error, 'DISK_FULL'))
+        logger.warn({ segment: id, err: error }, 'a segment could not be compacted yet');
+      // segments that always fail must not starve the others
+      if (this.#candidates.has(id))
+        this.#candidates.set(id, { ...candidate, queuedAt: clock.monotonic() + MAX_ROUND_MS });
+    }
+    return true;
   }
 
   /**
@@ -140,8 +164,14 @@ export class Compaction {
     const pointers = await this.#segments.pointers(id, found);
     // the row was changed concurrently; the next round sees its new state
     if (pointers === undefined) return;
-    const log = this.#segments.log(id, row.base, pointers);
-    if (log.bytes >= SMALL_IMAGE_BYTES) log.readAheadRuns = READ_AHEAD_RUNS;
+    const read = this.#environment.readRuns(id, this.#downloads);
+    const log = new PointerLog(id, row.base, pointers, async (...range) => {
+      // reads from the cache would never yield to the event loop
+      await this.#pace.step();
+      return await read(...range);
+    });
+    const runsAhead = (READ_AHEAD_SHARE * this.#environment.partBytes * pointers.length) / log.bytes;
+    log.readAheadRuns = Math.min(Math.max(Math.floor(runsAhead), 2), DOWNLOADS_AT_ONCE);
     const content = this.#segments.content(row, log);
     const { uid, base, end, epoch, ingest, life } = row;
     if (row.hasLabel) {
@@ -194,7 +224,7 @@ export class Compaction {
         await meta.commit({ id: random.uuid(), deletes: [key] });
       }
     };
-    await Promise.all(Array.from({ length: SMALL_AT_ONCE }, work));
+    await Promise.all(Array.from({ length: COMMITS_AT_ONCE }, work));
   }
 
   /**
@@ -209,4 +239,21 @@ export class Compaction {
     }
     for (const { object } of pointers) objects.released(object, uid);
   }
+}
+
+function* groupsOf(due: DueSegment[], partBytes: number): Generator<DueSegment[]> {
+  let [group, parts]: [DueSegment[], number] = [[], 0];
+  for (const segment of due.sort(queueOrder)) {
+    group.push(segment);
+    parts += Math.min(Math.max(segment[1].bytes / partBytes, MIN_WEIGHT), 1);
+    if (parts < PARTS_PER_GROUP) continue;
+    yield group;
+    [group, parts] = [[], 0];
+  }
+  yield group;
+}
+
+/** The oldest come first. Those of about the same age are in the order of their runs. */
+function queueOrder([id, one]: DueSegment, [otherId, other]: DueSegment): number {
+  return Math.floor(one.queuedAt / MAX_ROUND_MS) - Math.floor(other.queuedAt / MAX_ROUND_MS) || runOrder(id, otherId);
 }

@@ -1,5 +1,6 @@
 import type { Clock, Logger, Random, SegmentReader } from '@robustmq/core';
 import type { RetryingMeta } from '@robustmq/core/internal/meta';
+import type { Semaphore } from '@robustmq/core/internal/runtime';
 import type { ObjectNames } from './keys.ts';
 import type { Place, SegmentRow } from './meta/rows.ts';
 import type { WriterSession } from './meta/writer-session.ts';
@@ -21,8 +22,8 @@ export interface Environment {
   readonly partBytes: number;
   /** Whether this is a file store, in which the log is appended to a file. */
   readonly hasFiles: boolean;
-  /** Returns a function that reads a segment's runs through the cache. */
-  readRuns(segment: string): ReadObject;
+  /** Returns a function that reads a segment's runs through the cache. @param limit of its requests */
+  readRuns(segment: string, limit?: Semaphore): ReadObject;
   /** @throws SEGMENT_LOST, CORRUPT, FORMAT_TOO_NEW */
   openImage(segment: string, row: Pick<SegmentRow, 'uid' | 'base' | 'end'>, place: Place): Promise<SegmentReader>;
   /**

@@ -187,12 +187,12 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       blockBytes: settings.blockBytes,
       partBytes: settings.partBytes,
       readRuns:
-        (segment) =>
+        (segment, limit) =>
         async ({ name, bytes: objectBytes, from }, at, bytes) =>
           joinViews(
-            await pieces.range({ key: appendedKey(names.keyOf(name), from), objectBytes }, at, bytes, {
+            await pieces.range({ key: appendedKey(names.keyOf(name), from), objectBytes, isLog: true }, at, bytes, {
               for: [{ segment, share: 1 }],
-              priority: 'hot',
+              ...(limit && { limit }),
             }),
           ),
       openImage: (segment, { uid, base, end }, place) =>
@@ -227,7 +227,8 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
         environment.forget(object, from);
       },
     };
-    const keep = (key: string, body: Uint8Array, isExclusive?: boolean): void => pieces.put(key, [body], isExclusive);
+    const keep = (key: string, body: Uint8Array, isExclusive?: boolean): void =>
+      pieces.put({ key, isLog: true }, [body], isExclusive);
     const target =
       logFile === undefined
         ? new LogObjects({

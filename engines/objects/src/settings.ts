@@ -110,7 +110,11 @@ export const OBJECT_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
   uploads: wholeNumber('Maximum concurrent uploads of write-ahead objects', 8, 1, 64),
   windowBytes: size('Memory for appends that are not durable yet; when it is full, writers wait', 64 * MiB, 16 * MiB),
   cacheBytes: size('Cache for pieces of objects that were written or read recently', 128 * MiB, 8 * MiB),
-  pieceBytes: size('Size of the aligned pieces that objects are read in', 4 * MiB, 64 * KiB),
+  pieceBytes: size(
+    'Size of the aligned pieces that objects are read in; a sixteenth of it for write-ahead objects',
+    4 * MiB,
+    64 * KiB,
+  ),
   readAheadPieces: wholeNumber('Largest read-ahead, in pieces', 8, 0, 64),
   blockBytes: size('Bytes of batches per index entry of a sealed segment', 256 * KiB, 4 * KiB),
   partBytes: size('Size of the parts that large objects are uploaded in', 16 * MiB, 5 * MiB),

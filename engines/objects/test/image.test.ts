@@ -62,7 +62,7 @@ describe('an image', () => {
           const bytes = batches.map((one) => one.bytes);
           const other = image([batch({ base: 5 })], { base: 5, end: 6 });
           const places = world.place('k', other, image(bytes, { base, end, blockBytes }), other);
-          if (kept) world.pieces.put('k', [world.store.objects.get('k') ?? Buffer.alloc(0)]);
+          if (kept) world.pieces.put({ key: 'k' }, [world.store.objects.get('k') ?? Buffer.alloc(0)]);
           const reader = await world.open(places[1], { readAheadPieces: ahead, expect: { uid: UID, base, end } });
           expect(reader.offsets()).toEqual({ base, committed: end, end, sealed: true });
           expect(Buffer.from(await reader.state()).toString()).toBe('a fold');

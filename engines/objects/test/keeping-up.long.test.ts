@@ -23,18 +23,28 @@ interface Load {
   readonly bytesPerSecond: number;
   readonly segmentBytes: number;
   readonly minutes: number;
+  readonly shardCount?: number;
+  readonly segmentMs?: number;
   readonly settings?: Partial<ObjectSettings>;
   readonly interfere?: MemoryStoreOptions['interfere'];
 }
 
 /** Writes through the real core, with the default intervals, to a store whose requests take 80 ms on average. */
-async function run({ bytesPerSecond, segmentBytes, minutes, settings, interfere }: Load) {
+async function run(load: Load) {
+  const { bytesPerSecond, segmentBytes, minutes, settings, interfere } = load;
+  const { shardCount = SHARDS, segmentMs = 60 * MINUTE } = load;
   const clock = new VirtualClock();
   const random = new SeededRandom(1);
   const meta = new MemoryMeta();
   const bucket = new Bucket({ clock, random, minPartBytes: 0 });
   const weather = { ...NO_FAULTS, delayMs: 80 };
   const store = new MemoryStore({ bucket, clock, random, weather, ...(interfere && { interfere }) });
+  const downloads = { bytes: 0 };
+  const getRange = store.getRange.bind(store);
+  store.getRange = (key, at, bytes, options) => {
+    if (key.includes('/log/')) downloads.bytes += bytes;
+    return getRange(key, at, bytes, options);
+  };
   const definition: EngineDefinition = {
     ...durableMemoryEngine({ durability: 'object-store', placement: 'cluster' }),
     open: (ctx) => openObjects(ctx as never, backendOf(store)), // the settings are given below
@@ -56,13 +66,13 @@ async function run({ bytesPerSecond, segmentBytes, minutes, settings, interfere 
     tuning: { maintenanceIntervalMs: 30_000 },
     defaults: {
       engine: 'lake',
-      shards: SHARDS,
-      segment: { bytes: segmentBytes, ms: 60 * MINUTE },
+      shards: shardCount,
+      segment: { bytes: segmentBytes, ms: segmentMs },
       retention: { ms: MINUTE, bytes: -1 },
     },
   });
   const shards = node.storage.shards(await node.storage.createTopic('t'));
-  const value = Buffer.alloc(Math.floor((bytesPerSecond * APPEND_EVERY_MS) / 1000 / SHARDS));
+  const value = Buffer.alloc(Math.floor((bytesPerSecond * APPEND_EVERY_MS) / 1000 / shardCount));
   const result = { oldestLogMs: 0, oldestImageMs: 0, maxPending: 0, failures: [] as unknown[] };
   let pending = 0;
   for (let now = 0; now < minutes * MINUTE; now += APPEND_EVERY_MS) {
@@ -81,7 +91,7 @@ async function run({ bytesPerSecond, segmentBytes, minutes, settings, interfere 
       if (key.includes('/seg/')) result.oldestImageMs = Math.max(result.oldestImageMs, clock.wall() - putAt);
     }
   }
-  const outcome = { ...result, failures: [...result.failures], warnings: node.storage.status().warnings };
+  const outcome = { ...result, downloads, failures: [...result.failures], warnings: node.storage.status().warnings };
   const closed = node.close().then(() => lake.close());
   for (let i = 0; i < 100; i++) await clock.advance(100);
   await closed;
@@ -104,6 +114,16 @@ test('at 60 MB/s, no write-ahead object is older than two minutes', async () => 
   expect(oldestLogMs).toBeLessThan(2 * MINUTE);
   // the retention, the grace period for readers, and then two minutes
   expect(oldestImageMs).toBeLessThan(4 * MINUTE);
+});
+
+test('rewriting the segments of 100 shards downloads their write-ahead objects about once', async () => {
+  const [bytesPerSecond, minutes] = [20e6 / SCALE, 2.5];
+  const load = { bytesPerSecond, minutes, shardCount: 100, segmentBytes: 1e9, segmentMs: 20_000 };
+  const { oldestLogMs, downloads, failures } = await run({ ...load, settings: scaledSizes() });
+  expect(failures).toEqual([]);
+  expect(downloads.bytes).toBeGreaterThan(0);
+  expect(downloads.bytes).toBeLessThan(2 * bytesPerSecond * minutes * 60);
+  expect(oldestLogMs).toBeLessThan(2 * MINUTE);
 });
 
 test('many small segments do not use up the requests for deletions', async () => {

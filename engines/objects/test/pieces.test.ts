@@ -35,13 +35,25 @@ describe('pieces of objects', () => {
   test('that were written are freed at their eviction, unless a reader or an upload may still hold them', async () => {
     const { pieces } = world();
     const [unread, read, shared] = [1, 2, 3].map((fill) => Buffer.allocUnsafeSlow(100).fill(fill));
-    pieces.put('unread', [unread], true);
-    pieces.put('read', [read], true);
-    pieces.put('shared', [shared]);
+    pieces.put({ key: 'unread' }, [unread], true);
+    pieces.put({ key: 'read' }, [read], true);
+    pieces.put({ key: 'shared' }, [shared]);
     const reading = pieces.range({ key: 'read', objectBytes: 100 }, 0, 100);
-    pieces.put('large', [Buffer.alloc(10_000)]);
+    pieces.put({ key: 'large' }, [Buffer.alloc(10_000)]);
     expect([unread, read, shared].map(({ length }) => length)).toEqual([0, 100, 100]);
     expect(Buffer.from(joinViews(await reading))).toEqual(Buffer.alloc(100, 2));
+  });
+
+  test('are smaller in a write-ahead object, and neighbors that are read together share a request', async () => {
+    const { pieces, asked } = world();
+    const object = { key: 'k', objectBytes: OBJECT.length, isLog: true };
+    const starts = [16, 1, 8, 300];
+    const views = await Promise.all(starts.map((at) => pieces.range(object, at, 3)));
+    expect(views.map((each) => Buffer.from(joinViews(each)))).toEqual(starts.map((at) => OBJECT.subarray(at, at + 3)));
+    expect(asked()).toEqual([
+      [0, 21],
+      [294, 14],
+    ]);
   });
 
   test('are fetched whole, aligned to their size, and only once', async () => {
@@ -170,14 +182,14 @@ describe('pieces of objects', () => {
   test('of a newly stored object are cached without copying', async () => {
     const { range, asked, pieces } = world();
     const chunks = [OBJECT.subarray(0, 30), OBJECT.subarray(30, 555), OBJECT.subarray(555)];
-    pieces.put('k', chunks);
+    pieces.put({ key: 'k' }, chunks);
     expect(await range(20, 600)).toEqual(OBJECT.subarray(20, 620));
     const [view] = await pieces.range(PLACE, 40, 200);
     expect(view?.bytes.buffer).toBe(OBJECT.buffer);
     expect(await range(0, 1050)).toEqual(OBJECT);
     expect(asked()).toEqual([]);
     expect(pieces.stats().bytes).toBe(1050);
-    pieces.put('k', chunks);
+    pieces.put({ key: 'k' }, chunks);
     expect(pieces.stats().bytes).toBe(1050);
     pieces.drop('k');
     expect(pieces.stats().bytes).toBe(0);
@@ -205,7 +217,7 @@ describe('pieces of objects', () => {
       [0, Number.NaN],
     ] as const)
       expect(await codeOf(range(at, bytes))).toBe('INVALID_ARGUMENT');
-    pieces.put('k', [OBJECT]);
+    pieces.put({ key: 'k' }, [OBJECT]);
     expect(pieces.kept(PLACE, 1000, 100)).toBeUndefined();
     expect(pieces.kept(PLACE, 1000, 50)).toHaveLength(1);
   });

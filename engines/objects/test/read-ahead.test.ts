@@ -114,6 +114,18 @@ describe('read-ahead', () => {
     expect(requests).toBeLessThan(12);
   });
 
+  test('of more readers than the cache has pieces ends, and they download only what they read', async () => {
+    const world = new ImageWorld({ pieceBytes: 4096, cacheBytes: 4096 * 8 });
+    const readers = await Promise.all(
+      Array.from({ length: 20 }, (_, i) => world.open(world.place(`k${i}`, IMAGE)[0], { readAheadPieces: 8 })),
+    );
+    world.store.asked.length = 0;
+    for (let i = 0; i < 100; i++)
+      for (const reader of readers) expect((await reader.read(i, { maxBytes: BATCH_BYTES })).next).toBe(i + 1);
+    const downloaded = world.store.asked.reduce((sum, { bytes }) => sum + bytes, 0);
+    expect(downloaded).toBeLessThan(1.5 * readers.length * IMAGE.bytes.length);
+  });
+
   test('is skipped for random reads and when disabled', async () => {
     const { read } = await openReader({ ahead: 8 });
     for (const offset of [0, 50, 21, 88]) expect((await read(offset)).length).toBe(1);

@@ -144,7 +144,12 @@ export class ImageReader implements SegmentReader {
     const { position: lastAt, bytes: lastBytes } = index.block(until);
     // a lookup by time ends with a read from its block, which is not yet a sign of a replay
     const isLookup = until === number && this.#pieces.hasExcerpt(this.#place, this.#place.at + this.#startOf(number));
-    const fetching = this.#readBlocks(number, until, signal, isLookup ? 'excerpt' : 'range');
+    const fetching = this.#readBlocks(
+      number,
+      until,
+      signal,
+      isLookup ? 'excerpt' : known === undefined ? 'range' : 'next',
+    );
     if (!isLookup) cursor.ahead.moved(this.#place.at + lastAt + lastBytes, known !== undefined);
     const bytes = await fetching;
     if (known !== undefined) return { bytes, start: known - position, until };
@@ -204,8 +209,8 @@ export class ImageReader implements SegmentReader {
   }
 }
 
-/** Whether blocks are fetched with the whole pieces around them, or alone. */
-type How = 'range' | 'excerpt';
+/** The method of {@link PieceCache} that fetches blocks. */
+type How = 'range' | 'excerpt' | 'next';
 
 interface BlockRequest {
   /** The number of the block that contains the offset. */

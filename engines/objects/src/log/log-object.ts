@@ -45,6 +45,14 @@ export interface PlacedRun {
   readonly indexBytes: number;
 }
 
+/**
+ * Compares segment ids. Runs are written in this order and compacted in it, so that the segments that are compacted
+ * together share their downloads. No reader relies on it.
+ */
+export function runOrder(id: string, other: string): number {
+  return id < other ? -1 : Number(id > other);
+}
+
 /** Encodes all runs into one buffer, and returns the position of each. */
 export function encodeLogObject(runs: readonly Run[]): {
   readonly body: Buffer;

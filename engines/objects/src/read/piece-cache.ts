@@ -1,12 +1,18 @@
 import { type Clock, StorageError } from '@robustmq/core';
 import type { RetryingStore } from '../store/retrying.ts';
-import type { Priority, Shares } from '../store/retrying-options.ts';
+import type { Priority } from '../store/retrying-options.ts';
+import { type MergedReadOptions, MergedReads } from './merged-reads.ts';
 import { Run, type View } from './run.ts';
 import { excerptSlot, RunCache } from './run-cache.ts';
 import { SharedRequest } from './shared-request.ts';
 
 export const PIECE_BYTES: number = 4 * 1024 * 1024;
 export const MERGED_PIECES = 4;
+/**
+ * A reader may need only a small part of a write-ahead object, which holds the runs of many segments. So its pieces are
+ * this many times smaller. By default, downloading one then costs about as much processor time as the request itself.
+ */
+const LOG_PIECES_PER_PIECE = 16;
 /**
  * A reader that has been idle for this long is assumed to be gone, because readers stay open long after their last use.
  */
@@ -22,8 +28,8 @@ export interface PiecesOptions {
   readonly mergePieces?: number;
 }
 
-export interface FetchOptions {
-  readonly for?: Shares;
+export interface FetchOptions extends MergedReadOptions {
+  /** Reads of write-ahead objects are always `hot`. */
   readonly priority?: Priority;
   readonly signal?: AbortSignal;
 }
@@ -32,6 +38,8 @@ export interface FetchOptions {
 export interface ReadObject {
   readonly key: string;
   readonly objectBytes: number;
+  /** It is a write-ahead object. */
+  readonly isLog?: boolean;
 }
 
 /**
@@ -43,6 +51,7 @@ export class PieceCache {
   readonly cacheBytes: number;
   readonly #mergePieces: number;
   readonly #store: Pick<RetryingStore, 'getRange'>;
+  readonly #logReads: MergedReads;
   readonly #cache: RunCache;
   readonly #requests = new Map<string, Map<number, SharedRequest>>();
   #serial = 0;
@@ -58,7 +67,8 @@ export class PieceCache {
     this.pieceBytes = options.pieceBytes ?? PIECE_BYTES;
     this.cacheBytes = options.cacheBytes;
     this.#mergePieces = options.mergePieces ?? MERGED_PIECES;
-    this.#cache = new RunCache(this.pieceBytes, options.cacheBytes);
+    this.#logReads = new MergedReads(store, this.pieceBytes);
+    this.#cache = new RunCache(options.cacheBytes);
   }
 
   /** Returns the cached bytes and the piece hits and misses. A piece that is already being fetched counts as a hit. */
@@ -83,9 +93,7 @@ export class PieceCache {
       );
     if (options.signal?.aborted === true) throw new StorageError('ABORTED', 'The read was aborted');
     if (bytes === 0) return [];
-    const first = Math.floor(at / this.pieceBytes);
-    const last = Math.floor((to - 1) / this.pieceBytes);
-    const found = this.#find(object, first, last, options);
+    const found = this.#find(object, at, to, options);
     const views: View[] = [];
     let position = at;
     // await them together, so that one failure does not leave the others as unhandled rejections
@@ -102,7 +110,7 @@ export class PieceCache {
   kept(object: ReadObject, at: number, bytes: number): readonly View[] | undefined {
     const views: View[] = [];
     for (let position = at; position < at + bytes;) {
-      const run = this.#cache.get(object.key, Math.floor(position / this.pieceBytes));
+      const run = this.#cache.get(object.key, Math.floor(position / this.#pieceBytesOf(object)));
       if (run === undefined || run.to <= position) return undefined;
       const until = Math.min(at + bytes, run.to);
       run.addViews(position, until, views);
@@ -122,10 +130,21 @@ export class PieceCache {
     if (kept === undefined && existing === undefined) this.#misses++;
     else this.#hits++;
     if (kept !== undefined) return kept;
-    const run = await (existing ?? this.#fetch(object.key, at, bytes, [slot], options).wait(options.signal));
+    const run = await (existing ?? this.#fetch(object, at, bytes, [slot], options).wait(options.signal));
     const views: View[] = [];
     run.addViews(at, at + bytes, views);
     return views;
+  }
+
+  /**
+   * Like `range`, for a sequential reader. If the cache cannot hold a piece for each of them, the rest of a piece would
+   * be evicted before it is read. So only these bytes are requested then, and they are not cached.
+   */
+  async next(object: ReadObject, at: number, bytes: number, options: FetchOptions = {}): Promise<readonly View[]> {
+    const isCrowded = this.#activeReaders() * this.pieceBytes > this.cacheBytes;
+    if (!isCrowded || this.kept(object, at, bytes) !== undefined) return await this.range(object, at, bytes, options);
+    this.#misses++;
+    return [{ bytes: await this.#store.getRange(object.key, at, bytes, options), serial: this.#serial++ }];
   }
 
   hasExcerpt({ key }: ReadObject, at: number): boolean {
@@ -136,11 +155,12 @@ export class PieceCache {
    * Caches a whole object that has just been stored. The chunks must not be modified afterwards.
    * @param isExclusive the cache may free their buffers
    */
-  put(key: string, chunks: readonly Uint8Array[], isExclusive = false): void {
-    this.drop(key);
-    const run = new Run(this.#serial++, key, 0, chunks);
-    if (isExclusive) this.#cache.addExclusive(run);
-    else this.#cache.add(run);
+  put(object: Omit<ReadObject, 'objectBytes'>, chunks: readonly Uint8Array[], isExclusive = false): void {
+    this.drop(object.key);
+    const run = new Run(this.#serial++, object.key, 0, chunks);
+    const slots = slotsBetween(0, Math.ceil(run.bytes / this.#pieceBytesOf(object)));
+    if (isExclusive) this.#cache.addExclusive(run, slots);
+    else this.#cache.add(run, slots);
   }
 
   /** Whether any part of the object is cached. */
@@ -162,12 +182,7 @@ export class PieceCache {
 
   /** How many pieces each reader may prefetch, so that all read-ahead together uses at most half of the cache. */
   get readAheadLimit(): number {
-    const since = this.#clock.monotonic() - READER_IDLE_MS;
-    for (const [reader, at] of this.#readers) {
-      if (at >= since) break;
-      this.#readers.delete(reader);
-    }
-    return Math.floor(this.cacheBytes / 2 / this.pieceBytes / Math.max(1, this.#readers.size));
+    return Math.floor(this.cacheBytes / 2 / this.pieceBytes / Math.max(1, this.#activeReaders()));
   }
 
   /** Registers `reader` as reading ahead. It keeps its share until it stops or has been idle for a while. */
@@ -180,10 +195,26 @@ export class PieceCache {
     this.#readers.delete(reader);
   }
 
-  /** Returns the runs or pending requests that hold the pieces, in order. The same one may appear more than once. */
-  #find(object: ReadObject, first: number, last: number, options: FetchOptions): (Run | Promise<Run>)[] {
+  #activeReaders(): number {
+    const since = this.#clock.monotonic() - READER_IDLE_MS;
+    for (const [reader, at] of this.#readers) {
+      if (at >= since) break;
+      this.#readers.delete(reader);
+    }
+    return this.#readers.size;
+  }
+
+  #pieceBytesOf({ isLog }: Pick<ReadObject, 'isLog'>): number {
+    return isLog === true ? Math.ceil(this.pieceBytes / LOG_PIECES_PER_PIECE) : this.pieceBytes;
+  }
+
+  /** Returns the runs or pending requests that hold the range, in order. The same one may appear more than once. */
+  #find(object: ReadObject, from: number, to: number, options: FetchOptions): (Run | Promise<Run>)[] {
+    const pieceBytes = this.#pieceBytesOf(object);
+    const maxPieces = (this.#mergePieces * this.pieceBytes) / pieceBytes;
+    const last = Math.floor((to - 1) / pieceBytes);
     const found: (Run | Promise<Run>)[] = [];
-    for (let piece = first; piece <= last;) {
+    for (let piece = Math.floor(from / pieceBytes); piece <= last;) {
       const existing = this.#cachedOrPending(object, piece, options.signal);
       if (existing !== undefined) {
         this.#hits++;
@@ -192,12 +223,11 @@ export class PieceCache {
         continue;
       }
       let until = piece + 1;
-      while (until <= last && until - piece < this.#mergePieces && !this.#has(object.key, until)) until++;
+      while (until <= last && until - piece < maxPieces && !this.#has(object.key, until)) until++;
       this.#misses += until - piece;
-      const at = piece * this.pieceBytes;
-      const bytes = Math.min(until * this.pieceBytes, object.objectBytes) - at;
-      const slots = Array.from({ length: until - piece }, (_, i) => piece + i);
-      found.push(this.#fetch(object.key, at, bytes, slots, options).wait(options.signal));
+      const at = piece * pieceBytes;
+      const bytes = Math.min(until * pieceBytes, object.objectBytes) - at;
+      found.push(this.#fetch(object, at, bytes, slotsBetween(piece, until), options).wait(options.signal));
       piece = until;
     }
     return found;
@@ -211,7 +241,13 @@ export class PieceCache {
     return this.#cache.get(key, piece) !== undefined || this.#requests.get(key)?.has(piece) === true;
   }
 
-  #fetch(key: string, at: number, bytes: number, slots: readonly number[], options: FetchOptions): SharedRequest {
+  #fetch(
+    { key, isLog }: ReadObject,
+    at: number,
+    bytes: number,
+    slots: readonly number[],
+    options: FetchOptions,
+  ): SharedRequest {
     const pieces = this.#requests.get(key) ?? new Map<number, SharedRequest>();
     this.#requests.set(key, pieces);
     /** Unregisters the request. @returns whether its result should still be cached */
@@ -223,12 +259,7 @@ export class PieceCache {
     };
     const start = async (signal: AbortSignal): Promise<Run> => {
       try {
-        const { for: shares, priority } = options;
-        const got = await this.#store.getRange(key, at, bytes, {
-          ...(shares === undefined ? {} : { for: shares }),
-          ...(priority === undefined ? {} : { priority }),
-          signal,
-        });
+        const got = await (isLog ? this.#logReads : this.#store).getRange(key, at, bytes, { ...options, signal });
         const run = new Run(this.#serial++, key, at, [got]);
         if (finish()) this.#cache.add(run, slots);
         return run;
@@ -241,4 +272,8 @@ export class PieceCache {
     for (const slot of slots) pieces.set(slot, request);
     return request;
   }
+}
+
+function slotsBetween(first: number, until: number): number[] {
+  return Array.from({ length: until - first }, (_, i) => first + i);
 }

@@ -10,7 +10,6 @@ export function excerptSlot(at: number): number {
  * bytes. Eviction does not invalidate bytes that were already returned.
  */
 export class RunCache {
-  readonly #pieceBytes: number;
   readonly #limit: number;
   readonly #objects = new Map<string, Map<number, Run>>();
   /** Ordered from least to most recently used. */
@@ -19,8 +18,7 @@ export class RunCache {
   readonly #exclusive = new WeakSet<Run>();
   #bytes = 0;
 
-  constructor(pieceBytes: number, limit: number) {
-    this.#pieceBytes = pieceBytes;
+  constructor(limit: number) {
     this.#limit = limit;
   }
 
@@ -43,8 +41,7 @@ export class RunCache {
     return this.#objects.has(key);
   }
 
-  /** Without `slots`, the run must start at a piece boundary, and end at one or at the end of the object. */
-  add(run: Run, slots: readonly number[] = [...this.#piecesOf(run)]): void {
+  add(run: Run, slots: readonly number[]): void {
     if (run.bytes === 0 || run.bytes > this.#limit) return;
     const pieces = this.#objects.get(run.key) ?? new Map<number, Run>();
     this.#objects.set(run.key, pieces);
@@ -67,9 +64,9 @@ export class RunCache {
    * For a run whose buffers nobody else holds. Unless it is read, they are freed at its eviction. As garbage, they
    * would cause a full collection for every 100 MB.
    */
-  addExclusive(run: Run): void {
+  addExclusive(run: Run, slots: readonly number[]): void {
     this.#exclusive.add(run);
-    this.add(run);
+    this.add(run, slots);
   }
 
   drop(key: string): void {
@@ -91,9 +88,5 @@ export class RunCache {
     for (const piece of slots) if (pieces?.get(piece) === run) pieces.delete(piece);
     if (pieces?.size === 0) this.#objects.delete(run.key);
     if (this.#exclusive.has(run)) run.free();
-  }
-
-  *#piecesOf(run: Run): Generator<number> {
-    for (let at = run.from; at < run.to; at += this.#pieceBytes) yield Math.floor(at / this.#pieceBytes);
   }
 }

@@ -11,6 +11,8 @@ export type ReadObject = (
 
 /** The chunk size for scanning a run. */
 const CHUNK_BYTES = 1024 * 1024;
+/** The chunk size for verifying a run. That is its first read, so this is the size of its requests too. */
+const DOWNLOAD_BYTES = 4 * CHUNK_BYTES;
 /** The distance between entries in a run's sparse index. */
 const INDEX_INTERVAL_BYTES = 64 * 1024;
 const HEADER_BYTES = 61;
@@ -129,7 +131,7 @@ export class PointerLog {
     const until = pointer.at + pointer.bytes;
     let crc = 0;
     for (let at = pointer.at; at < until;) {
-      const bytes = await this.#range(pointer, at, Math.min(CHUNK_BYTES, until - at));
+      const bytes = await this.#range(pointer, at, Math.min(DOWNLOAD_BYTES, until - at));
       crc = crc32c(bytes, crc) >>> 0;
       at += bytes.length;
     }

@@ -15,7 +15,7 @@ import {
 import { RetriedRequests, type RetryingParts } from './retried-requests.ts';
 import type { RetryingOptions } from './retrying-options.ts';
 import type { Access } from './store-health.ts';
-import { putStream } from './stream.ts';
+import { putStream, type StreamTarget } from './stream.ts';
 
 /**
  * The store that the engine calls: an {@link ObjectStore} with retries. It retries until the outcome is known or a
@@ -146,9 +146,10 @@ export class RetryingStore {
     key: string,
     chunks: AsyncIterable<Uint8Array>,
     uid: string,
-    options: RetryingOptions & { readonly partBytes: number; readonly begun?: (upload: string) => Promise<void> },
+    options: RetryingOptions &
+      Pick<StreamTarget, 'partBytes' | 'expectedBytes'> & { readonly begun?: (upload: string) => Promise<void> },
   ): Promise<number> {
-    const { partBytes, begun = async () => {}, ...rest } = options;
+    const { partBytes, expectedBytes, begun = async () => {}, ...rest } = options;
     let hasFailedAttempt = false;
     const attemptFailed = (): void => {
       hasFailedAttempt = true;
@@ -157,6 +158,7 @@ export class RetryingStore {
     const retrying = { ...rest, attemptFailed };
     return await putStream(chunks, {
       partBytes,
+      expectedBytes,
       partsAtOnce: this.#parts.settings.partsAtOnce,
       buffers: this.#partBuffers,
       canReuseBuffers: () => !hasFailedAttempt,

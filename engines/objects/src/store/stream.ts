@@ -2,6 +2,8 @@ import type { PartBuffers } from './part-buffers.ts';
 
 export interface StreamTarget {
   readonly partBytes: number;
+  /** An upper estimate of the stream's size. It saves memory if that is less than a part. */
+  readonly expectedBytes?: number | undefined;
   readonly partsAtOnce: number;
   readonly buffers: PartBuffers;
   /** Whether an uploaded part's buffer may be reused. False if a failed attempt may still be sending it. */
@@ -21,13 +23,17 @@ export interface StreamTarget {
 export async function putStream(chunks: AsyncIterable<Uint8Array>, target: StreamTarget): Promise<number> {
   const upload = new StreamUpload(target);
   try {
-    let part = upload.emptyPart();
+    const { expectedBytes = target.partBytes, partBytes } = target;
+    let part = expectedBytes < partBytes ? new Part(Buffer.allocUnsafeSlow(expectedBytes)) : upload.emptyPart();
     for await (const chunk of chunks) {
       for (let from = 0; from < chunk.length;) {
         from += part.fill(chunk, from);
         if (!part.isFull) continue;
-        await upload.put(part);
+        const full = part;
+        const isWholePart = full.buffer.length === partBytes;
+        if (isWholePart) await upload.put(full);
         part = upload.emptyPart();
+        if (!isWholePart) part.fill(full.body, 0);
       }
     }
     return await upload.finish(part);
@@ -121,6 +127,7 @@ class StreamUpload {
   }
 
   #release({ buffer }: Part): void {
-    if (this.#target.canReuseBuffers()) this.#target.buffers.release(buffer);
+    if (buffer.length === this.#target.partBytes && this.#target.canReuseBuffers())
+      this.#target.buffers.release(buffer);
   }
 }

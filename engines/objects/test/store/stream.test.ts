@@ -15,11 +15,12 @@ const expectedBytes = (chunks: number, bytes: number): Buffer =>
   Buffer.concat(Array.from({ length: chunks }, (_, i) => Buffer.alloc(bytes, i)));
 
 /** Returns the part buffers, and a copy of each taken when it was uploaded. */
-async function put(canReuseBuffers: boolean) {
+async function put(canReuseBuffers: boolean, expectedBytes?: number) {
   const bodies: Uint8Array[] = [];
   const copies: Buffer[] = [];
   await putStream(source(37, 270), {
     partBytes: PART_BYTES,
+    expectedBytes,
     partsAtOnce: 3,
     buffers: new PartBuffers(),
     canReuseBuffers: () => canReuseBuffers,
@@ -46,6 +47,12 @@ describe('a multipart stream', () => {
     expect(bodies.length).toBe(10);
     // three in flight, and one being filled
     expect(buffers.size).toBeLessThanOrEqual(4);
+  });
+
+  test.each([0, 270, 999])('is uploaded in whole parts, although only %i bytes were expected', async (bytes) => {
+    const { copies } = await put(true, bytes);
+    expect(Buffer.concat(copies)).toEqual(expectedBytes(37, 270));
+    expect(copies.slice(0, -1).map(({ length }) => length)).toEqual(Array(9).fill(PART_BYTES));
   });
 
   test('reuses no buffer if an earlier attempt may still be sending it', async () => {
