@@ -5,6 +5,7 @@
 import { MAX_OFFSET } from '../batch/check.ts';
 import type { Procedure } from '../chain/chain.ts';
 import { MIN_PEAK, PEAK_WINDOW_MS } from '../chain/peak.ts';
+import { RESERVE_STEP } from '../shard/write/chain-recorder.ts';
 
 export interface Skips {
   readonly procedure: Procedure;
@@ -41,7 +42,9 @@ export interface LostHistory {
 
 export function skipsFor(procedure: Procedure, { times = 1, ms = 0 }: LostHistory = {}): Skips {
   const none = { offsets: 0, epochs: 0, segments: 0, producerIds: 0, schemaIds: 0, nodeIds: 0 };
-  const ids = { ...none, offsets: times * MIN_OFFSETS, producerIds: times * 10 ** 9, schemaIds: times * 100_000 };
+  // each earlier skip began at a reservation, and the history after it made a new one
+  const offsets = times * MIN_OFFSETS + (times - 1) * RESERVE_STEP;
+  const ids = { ...none, offsets, producerIds: times * 10 ** 9, schemaIds: times * 100_000 };
   const restore = { ...ids, epochs: times * RESTORE_EPOCHS, segments: 2 ** 20 };
   const lostCommits = { ...ids, epochs: times * 2 ** 20, segments: times * 10 ** 6, nodeIds: times * 10 ** 6 };
   const table = {

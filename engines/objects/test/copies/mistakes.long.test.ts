@@ -27,6 +27,12 @@ test.each([
   ['the id of a segment that is still in write-ahead objects', 1049476915],
 ])('the original keeps its records if a copy has used %s', { timeout: 5 * MINUTE }, (_, one) => simulate(one));
 
+test.each([1535022875, 1535022895])(
+  'going back behind two takeovers reuses no offset (seed %i)',
+  (one) => simulate(one),
+  5 * MINUTE,
+);
+
 test.each(['leases', 'resume'])('the simulation fails without %s', { timeout: 5 * MINUTE }, async (without) => {
   const all = async () => {
     for (const one of SEEDS) await simulate(one, without);
