@@ -58,7 +58,12 @@ export class ObjectClient implements Client {
     const keys = new Set<unknown>();
     const isLooping = (): boolean => entries.length > MAX_LISTING_REPEATS * keys.size;
     await call(`list() of "${prefix}"`, async () => {
-      for await (const entry of this.#store.list(this.#root + prefix, this.#newSignal())) {
+      const listing = this.#store.list(this.#root + prefix, this.#newSignal());
+      if (listing instanceof Promise) {
+        await listing;
+        assert.fail('list() returned a promise instead of an async iterable; declare it as `async *list`');
+      }
+      for await (const entry of listing) {
         entries.push(entry);
         keys.add(entry?.key ?? entry);
         if (isLooping()) break;

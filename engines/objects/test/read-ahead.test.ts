@@ -114,16 +114,23 @@ describe('read-ahead', () => {
     expect(requests).toBeLessThan(12);
   });
 
-  test('of more readers than the cache has pieces ends, and they download only what they read', async () => {
-    const world = new ImageWorld({ pieceBytes: 4096, cacheBytes: 4096 * 8 });
-    const readers = await Promise.all(
-      Array.from({ length: 20 }, (_, i) => world.open(world.place(`k${i}`, IMAGE)[0], { readAheadPieces: 8 })),
-    );
+  test.each([
+    ['many pieces', 4096, true],
+    ['one piece', 128 * 1024, true],
+    ['one piece, and readers that are opened for each read', 128 * 1024, false],
+  ])('downloads no piece again and again if the cache is too small: images of %s', async (_, pieceBytes, staysOpen) => {
+    const world = new ImageWorld({ pieceBytes, cacheBytes: pieceBytes * 8 });
+    const places = Array.from({ length: 20 }, (_, i) => world.place(`k${i}`, IMAGE)[0]);
+    const open = (place) => world.open(place, { readAheadPieces: 8 });
+    const readers = await Promise.all(places.map(open));
     world.store.asked.length = 0;
     for (let i = 0; i < 100; i++)
-      for (const reader of readers) expect((await reader.read(i, { maxBytes: BATCH_BYTES })).next).toBe(i + 1);
+      for (const [at, place] of places.entries()) {
+        const reader = staysOpen ? readers[at] : await open(place);
+        expect((await reader.read(i, { maxBytes: BATCH_BYTES })).next).toBe(i + 1);
+      }
     const downloaded = world.store.asked.reduce((sum, { bytes }) => sum + bytes, 0);
-    expect(downloaded).toBeLessThan(1.5 * readers.length * IMAGE.bytes.length);
+    expect(downloaded).toBeLessThan(2.2 * places.length * IMAGE.bytes.length);
   });
 
   test('is skipped for random reads and when disabled', async () => {

@@ -9,7 +9,7 @@ import {
 } from '@robustmq/core';
 import type { FetchOptions, PieceCache } from '../read/piece-cache.ts';
 import { ReadAhead } from '../read/read-ahead.ts';
-import { joinViews } from '../read/run.ts';
+import { joinViews, type View } from '../read/run.ts';
 import { batchesUpTo, findBatch } from './batches-in-block.ts';
 import { decodeHeader, HEADER_BYTES, type ImageFooter, isFormatProblem, type Placement } from './format.ts';
 import { corruptImageError, formatError } from './image-error.ts';
@@ -144,12 +144,7 @@ export class ImageReader implements SegmentReader {
     const { position: lastAt, bytes: lastBytes } = index.block(until);
     // a lookup by time ends with a read from its block, which is not yet a sign of a replay
     const isLookup = until === number && this.#pieces.hasExcerpt(this.#place, this.#place.at + this.#startOf(number));
-    const fetching = this.#readBlocks(
-      number,
-      until,
-      signal,
-      isLookup ? 'excerpt' : known === undefined ? 'range' : 'next',
-    );
+    const fetching = this.#readBlocks(number, until, signal, isLookup ? 'excerpt' : 'range');
     if (!isLookup) cursor.ahead.moved(this.#place.at + lastAt + lastBytes, known !== undefined);
     const bytes = await fetching;
     if (known !== undefined) return { bytes, start: known - position, until };
@@ -175,17 +170,17 @@ export class ImageReader implements SegmentReader {
     const first = index.block(number);
     const last = index.block(until);
     const from = this.#startOf(number);
-    const views = await this.#pieces[how](
-      this.#place,
-      this.#place.at + from,
-      last.position + last.bytes - from,
-      signal === undefined ? this.#fetchOptions : { ...this.#fetchOptions, signal },
-    );
+    const options = signal === undefined ? this.#fetchOptions : { ...this.#fetchOptions, signal };
+    const [start, length] = [this.#place.at + from, last.position + last.bytes - from];
+    const views =
+      how === 'excerpt' || this.#pieces.isThrashing(this.#place, start, length)
+        ? await this.#excerpts(number, until, options)
+        : await this.#pieces.range(this.#place, start, length, options);
     const bytes = joinViews(views);
     for (let i = number; i <= until; i++) {
-      const { position, bytes: length, crc } = index.block(i);
+      const { position, bytes: blockBytes, crc } = index.block(i);
       const at = i === 0 ? 0 : position - from;
-      const end = position - from + length;
+      const end = position - from + blockBytes;
       const serials = serialsOf(views, at, end);
       if (this.#image.isChecked(i, serials)) continue;
       if (i === 0) this.#checkHeader(bytes);
@@ -194,6 +189,15 @@ export class ImageReader implements SegmentReader {
       this.#image.noteChecked(i, serials);
     }
     return bytes.subarray(first.position - from);
+  }
+
+  /** One for each block, so that the next read finds the block that this one ends in. */
+  async #excerpts(number: number, until: number, options: FetchOptions): Promise<View[]> {
+    const excerpts = Array.from({ length: until - number + 1 }, (_, i) => {
+      const [from, { position, bytes }] = [this.#startOf(number + i), this.#image.index.block(number + i)];
+      return this.#pieces.excerpt(this.#place, this.#place.at + from, position + bytes - from, options);
+    });
+    return (await Promise.all(excerpts)).flat();
   }
 
   #checkHeader(bytes: Uint8Array): void {
@@ -209,8 +213,8 @@ export class ImageReader implements SegmentReader {
   }
 }
 
-/** The method of {@link PieceCache} that fetches blocks. */
-type How = 'range' | 'excerpt' | 'next';
+/** Whether blocks are fetched with the whole pieces around them, or alone. */
+type How = 'range' | 'excerpt';
 
 interface BlockRequest {
   /** The number of the block that contains the offset. */

@@ -2,7 +2,7 @@ import type { Semaphore } from '@robustmq/core/internal/runtime';
 import type { RetryingStore } from '../store/retrying.ts';
 import type { RetryingOptions } from '../store/retrying-options.ts';
 
-export interface MergedReadOptions extends Pick<RetryingOptions, 'for'> {
+export interface MergedReadOptions extends Pick<RetryingOptions, 'for' | 'priority'> {
   /** Limits the concurrent requests, unless a read without it shares the request. */
   readonly limit?: Semaphore;
 }
@@ -14,8 +14,8 @@ interface Read extends MergedReadOptions, PromiseWithResolvers<Uint8Array> {
 }
 
 /**
- * Downloads adjacent ranges that are asked for at the same time with one request. The runs of many segments are
- * neighbors in a write-ahead object, and a fetch or a compaction reads them together.
+ * Downloads adjacent ranges that are asked for at the same time with one request: the runs of neighboring segments in
+ * a write-ahead object, or the blocks of an image.
  */
 export class MergedReads {
   readonly #store: Pick<RetryingStore, 'getRange'>;
@@ -54,7 +54,8 @@ export class MergedReads {
     const shares = reads.flatMap(
       (read) => read.for?.map(({ segment, share }) => ({ segment, share: (share * read.bytes) / bytes })) ?? [],
     );
-    const get = (): Promise<Uint8Array> => this.#store.getRange(key, at, bytes, { for: shares });
+    const get = (): Promise<Uint8Array> =>
+      this.#store.getRange(key, at, bytes, { for: shares, priority: reads[0]?.priority ?? 'hot' });
     const limit = reads.every((read) => read.limit) ? reads[0]?.limit : undefined;
     const got = limit?.run(get) ?? get();
     for (const read of reads) {

@@ -1,6 +1,6 @@
 import { type Clock, StorageError } from '@robustmq/core';
 import type { RetryingStore } from '../store/retrying.ts';
-import type { Priority } from '../store/retrying-options.ts';
+import { DownloadHistory } from './download-history.ts';
 import { type MergedReadOptions, MergedReads } from './merged-reads.ts';
 import { Run, type View } from './run.ts';
 import { excerptSlot, RunCache } from './run-cache.ts';
@@ -29,8 +29,6 @@ export interface PiecesOptions {
 }
 
 export interface FetchOptions extends MergedReadOptions {
-  /** Reads of write-ahead objects are always `hot`. */
-  readonly priority?: Priority;
   readonly signal?: AbortSignal;
 }
 
@@ -51,9 +49,10 @@ export class PieceCache {
   readonly cacheBytes: number;
   readonly #mergePieces: number;
   readonly #store: Pick<RetryingStore, 'getRange'>;
-  readonly #logReads: MergedReads;
+  readonly #mergedReads: MergedReads;
   readonly #cache: RunCache;
   readonly #requests = new Map<string, Map<number, SharedRequest>>();
+  readonly #downloaded: DownloadHistory;
   #serial = 0;
   #hits = 0;
   #misses = 0;
@@ -67,7 +66,8 @@ export class PieceCache {
     this.pieceBytes = options.pieceBytes ?? PIECE_BYTES;
     this.cacheBytes = options.cacheBytes;
     this.#mergePieces = options.mergePieces ?? MERGED_PIECES;
-    this.#logReads = new MergedReads(store, this.pieceBytes);
+    this.#mergedReads = new MergedReads(store, this.pieceBytes);
+    this.#downloaded = new DownloadHistory(options.clock);
     this.#cache = new RunCache(options.cacheBytes);
   }
 
@@ -137,14 +137,15 @@ export class PieceCache {
   }
 
   /**
-   * Like `range`, for a sequential reader. If the cache cannot hold a piece for each of them, the rest of a piece would
-   * be evicted before it is read. So only these bytes are requested then, and they are not cached.
+   * Whether a piece of the range was downloaded recently, and has been evicted since. The cache is then too small for
+   * its readers, and would evict the piece again before the rest of it is read.
    */
-  async next(object: ReadObject, at: number, bytes: number, options: FetchOptions = {}): Promise<readonly View[]> {
-    const isCrowded = this.#activeReaders() * this.pieceBytes > this.cacheBytes;
-    if (!isCrowded || this.kept(object, at, bytes) !== undefined) return await this.range(object, at, bytes, options);
-    this.#misses++;
-    return [{ bytes: await this.#store.getRange(object.key, at, bytes, options), serial: this.#serial++ }];
+  isThrashing({ key }: ReadObject, at: number, bytes: number): boolean {
+    const pieces = slotsBetween(Math.floor(at / this.pieceBytes), Math.ceil((at + bytes) / this.pieceBytes));
+    const evicted = pieces.filter((piece) => this.#downloaded.has(key, piece) && !this.#has(key, piece));
+    // it stays so for as long as they are being read
+    if (evicted.length > 0) this.#downloaded.add(key, evicted);
+    return evicted.length > 0;
   }
 
   hasExcerpt({ key }: ReadObject, at: number): boolean {
@@ -171,18 +172,25 @@ export class PieceCache {
   /** Evicts an object. */
   drop(key: string): void {
     this.#cache.drop(key);
+    this.#downloaded.drop(key);
     // requests in flight still serve their waiters, but their results are not cached
     this.#requests.delete(key);
   }
 
   clear(): void {
     this.#cache.clear();
+    this.#downloaded.clear();
     this.#requests.clear();
   }
 
   /** How many pieces each reader may prefetch, so that all read-ahead together uses at most half of the cache. */
   get readAheadLimit(): number {
-    return Math.floor(this.cacheBytes / 2 / this.pieceBytes / Math.max(1, this.#activeReaders()));
+    const since = this.#clock.monotonic() - READER_IDLE_MS;
+    for (const [reader, at] of this.#readers) {
+      if (at >= since) break;
+      this.#readers.delete(reader);
+    }
+    return Math.floor(this.cacheBytes / 2 / this.pieceBytes / Math.max(1, this.#readers.size));
   }
 
   /** Registers `reader` as reading ahead. It keeps its share until it stops or has been idle for a while. */
@@ -193,15 +201,6 @@ export class PieceCache {
 
   removeReader(reader: object): void {
     this.#readers.delete(reader);
-  }
-
-  #activeReaders(): number {
-    const since = this.#clock.monotonic() - READER_IDLE_MS;
-    for (const [reader, at] of this.#readers) {
-      if (at >= since) break;
-      this.#readers.delete(reader);
-    }
-    return this.#readers.size;
   }
 
   #pieceBytesOf({ isLog }: Pick<ReadObject, 'isLog'>): number {
@@ -259,9 +258,12 @@ export class PieceCache {
     };
     const start = async (signal: AbortSignal): Promise<Run> => {
       try {
-        const got = await (isLog ? this.#logReads : this.#store).getRange(key, at, bytes, { ...options, signal });
+        const isSmall = isLog === true || slots[0] === excerptSlot(at);
+        const got = await (isSmall ? this.#mergedReads : this.#store).getRange(key, at, bytes, { ...options, signal });
         const run = new Run(this.#serial++, key, at, [got]);
-        if (finish()) this.#cache.add(run, slots);
+        if (!finish()) return run;
+        this.#cache.add(run, slots);
+        if (!isSmall) this.#downloaded.add(key, slots);
         return run;
       } catch (error) {
         finish();

@@ -18,7 +18,7 @@ import { StoreConnection } from './connection.ts';
 import type { SimpleObjectStore } from './store.ts';
 
 const DISK_HINTS: Hints = {
-  gone: 'Mount the disk; the node keeps checking. If the store was emptied on purpose, restart the node',
+  gone: 'Mount the disk; the node keeps checking. If the store was emptied on purpose, restart the node: `status` then says how to start over',
   'no-bucket': 'Mount its disk, create it, or correct the setting that names it',
 };
 
