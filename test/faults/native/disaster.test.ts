@@ -56,7 +56,7 @@ test('after the loss of all nodes, the bucket has every record older than archiv
       await rename(join(cwd, 'new'), restored.dataOf(1));
       await restored.begin();
       const { settings } = JSON.parse(await restored.admin(2, 'GET', 'topics/orders'));
-      expect(settings).toMatchObject({ engine: 'journal', archive });
+      expect(settings).toMatchObject({ engine: 'journal', archive: { to: 'cold', within: WITHIN_MS } });
       await after.start(restored, 'after');
       after.stop();
       const found = await positionsIn(restored);
