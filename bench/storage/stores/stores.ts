@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- stores [--only NAMES --partitions 4,200 --seconds 5 --megabytes 450 --profile]`: writes, follows
+ * `npm run bench -- stores [--only NAMES --partitions 4,200 --seconds 5 --megabytes 300 --profile]`: writes, follows
  * and replays a topic on each engine and tier, and then calls the bare store with the node's mean sizes of a call. The
  * names are in targets.ts. A turn ends after the seconds or the megabytes. A reader catches up on the open segments,
  * and replays them after a restart.
@@ -7,6 +7,7 @@
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { ServerProcess } from '../../../test/support/server-process.ts';
 import { until } from '../../../test/support/wait.ts';
@@ -32,7 +33,7 @@ const { values: flags } = parseArgs({
     only: { type: 'string' },
     partitions: { type: 'string', default: '4,200' },
     seconds: { type: 'string', default: '5' },
-    megabytes: { type: 'string', default: '450' },
+    megabytes: { type: 'string', default: '300' },
     profile: { type: 'boolean', default: false },
   },
 });
@@ -40,6 +41,7 @@ const [seconds, maxBytes] = [Number(flags.seconds), Number(flags.megabytes) * 1e
 /** Each has five requests in flight, of 1 MB and up to 64 partitions. */
 const [PRODUCERS, REQUEST_RECORDS, MAX_WIDTH] = [8, 3200, 64];
 const REPLAY_TIMEOUT = '5m';
+const ARCHIVE_POLL_MS = 500;
 const TIER = { segment: { ms: '2s' }, archive: { to: 'store', after: '1s', keepLocal: '1s' } };
 /** The series of bytes and of calls, for each kind of engine. The first that has counted calls applies. */
 const CALL_METRICS = {
@@ -98,8 +100,8 @@ async function measure({ start, isTier, isVolatile }: Target, partitions: number
       { ...requests, duration: `${seconds}s`, maxBytes, ...options },
       async (bytes) => {
         archivedBytes += bytes;
-        if (isTier) await untilArchived(node, archivedBytes);
-        await waitUntilIdle(node.pid);
+        // a tier's frequent maintenance never lets a node with many shards become idle
+        await (isTier ? untilArchived(node, archivedBytes) : waitUntilIdle(node.pid));
       },
     );
   };
@@ -116,7 +118,7 @@ async function measure({ start, isTier, isVolatile }: Target, partitions: number
     node = await startNode();
   }
   // a warm-up, and a restart seals all segments, which an object engine then rewrites
-  await replay('bench-followed', followed.bytes, () => untilRewritten(node));
+  await replay('bench-followed', followed.bytes, isTier ? undefined : () => untilRewritten(node));
   const replayed = await replay('bench-written', written.bytes);
   await node.kill();
   await using bareStore = await store.bare?.();
@@ -157,6 +159,8 @@ async function turn(
 
 function untilArchived({ ports }: ServerProcess, bytes: number): Promise<unknown> {
   return until('everything to be archived', async () => {
+    // the node's time for this question counts too
+    await sleep(ARCHIVE_POLL_MS);
     const { archivedBytes, waiting, copies } = await archiveAmounts(ports.admin);
     return archivedBytes >= bytes && waiting + copies === 0;
   });
